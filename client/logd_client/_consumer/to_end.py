@@ -246,10 +246,13 @@ class FrameToEnd(RunToEnd):
     """The ends of one step of `read_dataframe`, which takes records as they came."""
 
     _name = "read_dataframe()"
+    _next_step = "another call reads the whole range again"
     _waits_for_application = ReadToEnd._waits_for_application
 
     def take_raw(self) -> list[Record[Any, Any]]:
         """Some records of one partition, if there are any now. Raises what has stopped one."""
+        if self._fetcher.state.woken:
+            return []
         _, records, error = self.take_batch(_FRAME_RECORDS) or (None, [], None)
         if error is not None:
             raise error

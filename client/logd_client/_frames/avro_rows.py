@@ -27,6 +27,8 @@ class AvroRows:
 
     def __init__(self, fields: list[Any], types: Mapping[str, Any]) -> None:
         self._types = types
+        self._symbols = [_symbols(each) for each in fields]
+        fields = [_plain(each) for each in fields]
         self._mark = os.urandom(_MARK_BYTES)
         sizes = {"header": HEADER_BYTES, "mark": _MARK_BYTES}
         header, mark = ({"type": "fixed", "name": name, "size": n} for name, n in sizes.items())
@@ -39,8 +41,8 @@ class AvroRows:
         """None if a field needs more than a cast of what is stored."""
         if not types or any(dtype in (pl.Decimal, pl.Time, pl.Null) for dtype in types.values()):
             return None
-        fields = [_plain(each["type"]) for each in schema["fields"]]
-        return None if None in fields else cls(fields, types)
+        fields = [each["type"] for each in schema["fields"]]
+        return cls(fields, types) if all(map(_plain, fields)) else None
 
     def frame(self, values: Sequence[bytes]) -> pl.DataFrame | None:
         """One row for each value; None if one of them is damaged."""
@@ -48,6 +50,7 @@ class AvroRows:
         data = b"".join([self._start, _long(len(values)), _long(len(block)), block, _SYNC])
         try:
             _, *columns, marks = pl.read_avro(BytesIO(data))
+            columns = list(map(_named, columns, self._symbols))
         except (*POLARS_ERRORS, OSError):
             return None
         if len(marks) != len(values) or marks.unique().to_list() != [self._mark]:
@@ -57,13 +60,24 @@ class AvroRows:
 
 
 def _plain(schema: Any) -> Any:
-    """The type without its logical type; None unless it is primitive, or that or null."""
+    """The type without its logical type; None unless it is primitive or an enum, or null too."""
     if isinstance(schema, list):
         branches = ["null" if each == "null" else _plain(each) for each in schema]
         is_optional = len(branches) == 2 and "null" in branches and None not in branches
         return branches if is_optional else None
     kind = schema["type"] if isinstance(schema, dict) else schema
-    return kind if kind in _PLAIN else None
+    return "int" if kind == "enum" else kind if kind in _PLAIN else None
+
+
+def _symbols(schema: Any) -> list[str]:
+    if isinstance(schema, list):
+        return [symbol for each in schema for symbol in _symbols(each)]
+    return list(schema["symbols"]) if isinstance(schema, dict) and schema["type"] == "enum" else []
+
+
+def _named(column: pl.Series, symbols: list[str]) -> pl.Series:
+    """An enum is stored as the index of its symbol."""
+    return pl.Series(symbols).gather(column.cast(pl.UInt32)) if symbols else column
 
 
 def _long(number: int) -> bytes:

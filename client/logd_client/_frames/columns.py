@@ -41,8 +41,7 @@ def converted(values: pl.Expr, dtype: Any, convert: Convert) -> pl.Expr | None:
     Arrays and maps that it changes become lists.
     """
     if isinstance(dtype, pl.Struct):
-        # By position, because a name such as "*" would be a pattern.
-        old = [(values.struct[at], field) for at, field in enumerate(dtype.fields)]
+        old = _members(values, dtype)
         new = [converted(each, field.dtype, convert) for each, field in old]
         if all(each is None for each in new):
             return None
@@ -56,7 +55,7 @@ def converted(values: pl.Expr, dtype: Any, convert: Convert) -> pl.Expr | None:
         return converted(values.map.entries(), pl.List(entry), convert)
     if isinstance(dtype, pl.List | pl.Array):
         item = converted(pl.element(), dtype.inner, convert)
-        return None if item is None else values.cast(pl.List(dtype.inner)).list.eval(item)
+        return None if item is None else _as_list(values, dtype).list.eval(item)
     return convert(values, dtype)
 
 
@@ -69,16 +68,30 @@ def first_flagged(column: pl.Series, flag: Convert) -> int | None:
 
 def _flagged(values: pl.Expr, dtype: Any, flag: Convert) -> pl.Expr | None:
     if isinstance(dtype, pl.Struct):
-        each = (_flagged(values.struct[at], it.dtype, flag) for at, it in enumerate(dtype.fields))
+        each = (_flagged(member, field.dtype, flag) for member, field in _members(values, dtype))
         fields = [it for it in each if it is not None]
         return pl.any_horizontal(fields) if fields else None
     if isinstance(dtype, pl.Map):
         return _flagged(values.map.values(), pl.List(dtype.value), flag)
     if isinstance(dtype, pl.List | pl.Array):
         item = _flagged(pl.element(), dtype.inner, flag)
-        items = values.cast(pl.List(dtype.inner)).list
-        return None if item is None else items.eval(item).list.any()
+        return None if item is None else _as_list(values, dtype).list.eval(item).list.any()
     return flag(values, dtype)
+
+
+def _members(values: pl.Expr, dtype: pl.Struct) -> list[tuple[pl.Expr, pl.Field]]:
+    # Polars would take a name such as "*" for a pattern.
+    numbered = values.struct.rename_fields([str(at) for at in range(len(dtype.fields))])
+    return [(numbered.struct.field(str(at)), field) for at, field in enumerate(dtype.fields)]
+
+
+def _as_list(values: pl.Expr, dtype: Any) -> pl.Expr:
+    return values.arr.to_list() if isinstance(dtype, pl.Array) else values
+
+
+def frame_of(columns: Iterable[pl.Series]) -> pl.DataFrame:
+    """From a list, Polars would rename a column whose name is empty."""
+    return pl.DataFrame({column.name: column for column in columns})
 
 
 def with_leaves(dtype: Any, leaf: Callable[[Any], Any]) -> Any:

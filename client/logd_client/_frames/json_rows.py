@@ -16,6 +16,8 @@ from logd_client._frames.columns import (
     converted,
     evaluated,
     first_failing,
+    frame_of,
+    with_leaves,
 )
 from logd_client._frames.shapes import Fields, MisfitError, Walk, as_json, declared
 from logd_client._frames.text_types import parsed
@@ -58,8 +60,7 @@ class JsonRows:
             lines = [self._fitted(row, value) for row, value in enumerate(values)]
             frame = self._parsed(lines)
         types = {name: shape.dtype() for name, shape in self._shape.fields.items()}
-        typed = [_typed(each, types[each.name]) for each in frame if each.dtype != types[each.name]]
-        return frame.with_columns(typed) if typed else frame
+        return frame if frame.schema == types else frame_of(map(_typed, frame, types.values()))
 
     def _fit_unusual(self, lines: list[bytes], texts: pl.Series) -> None:
         rows, portion = self._unusual(texts), _FIRST_PORTION
@@ -94,11 +95,14 @@ class JsonRows:
             return pl.DataFrame(height=len(lines))
         if not lines:
             return pl.DataFrame(schema=schema)
-        return pl.read_ndjson(b"\n".join(lines), schema=schema)
+        # Columns that are in pieces of different lengths would all be copied in the end.
+        return pl.read_ndjson(b"\n".join(lines), schema=schema).rechunk()
 
 
 def _typed(column: pl.Series, dtype: Any) -> pl.Series:
-    values = converted(pl.first(), dtype, parsed)
+    if column.dtype == dtype:
+        return column
+    values = converted(pl.first(), with_leaves(dtype, lambda leaf: leaf), parsed)
     expression = (pl.first() if values is None else values).cast(dtype)
     try:
         return evaluated(column, expression)

@@ -9,7 +9,14 @@ from typing import Any, Final
 
 import polars as pl
 
-from logd_client._frames.columns import RowError, converted, evaluated, first_flagged, with_leaves
+from logd_client._frames.columns import (
+    RowError,
+    converted,
+    evaluated,
+    first_flagged,
+    frame_of,
+    with_leaves,
+)
 from logd_client.serializers import json_serializer
 
 #: About the years -250,000 to 250,000, beyond which Polars cannot spell a date.
@@ -22,7 +29,7 @@ def json_objects(frame: pl.DataFrame) -> pl.Series:
     typed = [_ready(column) for column in frame if column.dtype != pl.Object]
     members = [_members(column) for column in frame if column.dtype == pl.Object]
     if typed:
-        objects = pl.DataFrame(typed).to_struct().struct.json_encode()
+        objects = frame_of(typed).to_struct().struct.json_encode()
         if not members:
             return objects.cast(pl.Binary)
         members.insert(0, objects.str.slice(1).str.head(-1))

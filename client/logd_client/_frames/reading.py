@@ -16,6 +16,7 @@ from logd_client._frames.columns import (
     RowError,
     by_group,
     first_failing,
+    frame_of,
 )
 from logd_client._frames.json_rows import JsonRows
 from logd_client._frames.registered import RegisteredRows, codec_of
@@ -71,18 +72,19 @@ class FrameReader:
     def frame(self, records: Records) -> pl.DataFrame:
         """One row for each record. Raises SerializationError with topic, partition and offset."""
         try:
-            fields = self._fields(list(map(attrgetter("value"), records)))
+            fields = self.fields(list(map(attrgetter("value"), records)))
             places = self._places(records)
         except RowError as error:
             raise _refusal(records[error.row], error) from error.__cause__
-        return pl.DataFrame([*(each.alias(_column_of(each.name)) for each in fields), *places])
+        return frame_of([*(each.alias(_column_of(each.name)) for each in fields), *places])
 
     def joined(self, frames: Sequence[pl.DataFrame]) -> pl.DataFrame:
         """The results of `frame` as one, with the columns of all."""
         whole = pl.concat(frames or [self.frame([])], how="diagonal_relaxed", rechunk=False)
-        return pl.DataFrame(sorted(whole, key=lambda column: not _is_field(column.name)))
+        return frame_of(sorted(whole, key=lambda column: not _is_field(column.name)))
 
-    def _fields(self, values: list[Any]) -> pl.DataFrame:
+    def fields(self, values: list[Any]) -> pl.DataFrame:
+        """The columns of these values alone. Raises RowError."""
         if self._converts_values:
             values = [_as_bytes(row, value) for row, value in enumerate(values)]
         column = pl.Series(values, dtype=pl.Binary)

@@ -223,7 +223,7 @@ class _Float(_Declared):
     def pattern(self) -> str:
         if self._dtype == pl.Float64:
             return _FLOAT
-        return rf"-?[0-9]{{1,{4 if self._dtype == pl.Float16 else 30}}}(?:\.[0-9]+)?{_END}"
+        return rf"-?[0-9]{{1,{4 if self._dtype == pl.Float16 else 15}}}(?:\.[0-9]+)?{_END}"
 
     def fit(self, value: Any, walk: Walk) -> Any:
         if value in _NOT_FINITE:
@@ -376,6 +376,8 @@ _GUESSES: Final[dict[type, type[Shape]]] = {
 def declared(dtype: Any) -> Shape:
     """The shape of a given type. Null leaves it to the guess. Raises TypeError."""
     dtype = dtype() if isinstance(dtype, type) else dtype
+    if not isinstance(dtype, pl.DataType):
+        raise TypeError(f"{dtype!r} is no type of Polars")
     if isinstance(dtype, pl.Struct):
         return Fields({each.name: declared(each.dtype) for each in dtype.fields})
     if isinstance(dtype, pl.List | pl.Array):

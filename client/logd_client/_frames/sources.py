@@ -9,7 +9,7 @@ import polars as pl
 from logd_wire.errors import ConfigError, SerializationError
 from logd_wire.installing import install_command
 
-from logd_client._frames.columns import POLARS_ERRORS
+from logd_client._frames.columns import POLARS_ERRORS, frame_of
 
 _DECIMAL_BITS_MAX: Final = 128
 
@@ -39,7 +39,7 @@ def _joined(columns: list[pl.Series]) -> pl.DataFrame:
         if column.name in names:
             raise _refusal(column.name, "another column has the same name", "rename one of them")
         names.add(column.name)
-    return pl.DataFrame({column.name: column for column in columns})
+    return frame_of(columns)
 
 
 def _of_pandas(pandas: Any, name: str, column: Any) -> pl.Series:

@@ -53,6 +53,7 @@ def _datetimes(text: pl.Expr, dtype: pl.Datetime) -> pl.Expr:
     if dtype.time_unit == "ns":
         # Polars lets nanoseconds overflow, into another century.
         micros = text.str.to_datetime(form, time_unit="us").to_physical()
-        text = pl.when(micros.abs() > 2**63 // 1000).then(pl.lit("too far")).otherwise(text)
+        nanos = text.str.to_datetime(form, time_unit="ns").to_physical()
+        text = pl.when(nanos // 1000 != micros).then(pl.lit("too far")).otherwise(text)
     times = text.str.to_datetime(form, time_unit=dtype.time_unit)
     return times.dt.convert_time_zone(dtype.time_zone) if dtype.time_zone else times

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, time
 from decimal import Decimal
-from itertools import chain, repeat
+from itertools import chain, islice, repeat
 from typing import Any, Final
 from uuid import UUID
 
@@ -78,16 +78,25 @@ class EncodedFrame:
             )
 
     def __iter__(self) -> Iterator[ProducerRecord[bytes, bytes]]:
-        return chain.from_iterable(self.slices())
+        # Made one by one, the records are gone before the garbage collector would walk them.
+        return chain.from_iterable(
+            map(ProducerRecord, values, keys, repeat(()), repeat(None), times)
+            for values, keys, times in self.lists()
+        )
 
     def slices(self) -> Iterator[list[ProducerRecord[bytes, bytes]]]:
         """The records in order, some at a time."""
+        records = iter(self)
+        return iter(lambda: list(islice(records, _SLICE_ROWS)), [])
+
+    def lists(self) -> Iterator[list[list[Any]]]:
+        """The values, the keys and the timestamps of each slice."""
         for start in range(0, self._count, _SLICE_ROWS):
-            values, keys, times = (
-                repeat(None) if each is None else each.slice(start, _SLICE_ROWS).to_list()
+            count = min(_SLICE_ROWS, self._count - start)
+            yield [
+                [None] * count if each is None else each.slice(start, count).to_list()
                 for each in (self._values, self._keys, self._times)
-            )
-            yield list(map(ProducerRecord, values, keys, repeat(()), repeat(None), times))
+            ]
 
 
 def _column(frame: pl.DataFrame, option: str, name: object) -> pl.Series | None:
