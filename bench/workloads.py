@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from bench import clients, commands, replay
+from bench import clients, commands, frames, replay
 from bench.bullmq.rig import bullmq
 from bench.crowd import loads
 from bench.fleet import Setup
@@ -56,6 +56,7 @@ _PEERS = {
     "Kafka": Setup("kafka"),
     "Kafka, synced": Setup("kafka", durability="sync"),
     "kcat": Setup("logd"),
+    "confluent-kafka": Setup("logd"),
     "RabbitMQ": Setup("rabbitmq"),
     "Redis, synced": Setup("redis", durability="sync"),
     "dramatiq on RabbitMQ": Setup("rabbitmq"),
@@ -109,6 +110,16 @@ def _command(
     return _beside("kcat", ours, *rows, theirs=theirs)
 
 
+def _frames(what: str, kind: str) -> Workload:
+    rows = (
+        Row(f"{what}: rows written for a CPU second", "write"),
+        Row(f"{what}: rows read for a CPU second", "read"),
+        Row(f"{what}: the frame's share of the reader's memory", "memory"),
+    )
+    ours, theirs = (partial(frames.frames, each, kind) for each in ("logd", "confluent"))
+    return _beside("confluent-kafka", ours, *rows, theirs=theirs)
+
+
 WORKLOADS = {
     "stream": _stream("a stream", "logd"),
     "confluent": _stream("confluent-kafka on both", "confluent"),
@@ -138,6 +149,10 @@ WORKLOADS = {
         Lane("logd", Setup("logd"), partial(replay.replay, "time")),
         Lane("by offset", Setup("logd"), partial(replay.replay, "offset")),
     ),
+    "frames": _frames("a data frame", "flights"),
+    "frames-narrow": _frames("a frame of 3 columns", "narrow"),
+    "frames-wide": _frames("a frame of 205 columns", "wide"),
+    "frames-avro": _frames("a frame in Avro", "avro"),
     "amqp": _beside(
         "RabbitMQ",
         clients.amqp,
