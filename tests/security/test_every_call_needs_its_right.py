@@ -501,6 +501,26 @@ def test_a_revoked_right_ends_a_work_stream_and_withholds_an_awaited_result():
     run(scenario)
 
 
+@pytest.mark.parametrize("is_asked_before", [False, True])
+def test_a_question_on_a_produce_stream_needs_the_right_to_read(is_asked_before):
+    async def scenario(cluster):
+        await prepare(cluster, {"queue": "true"})
+        await secure(cluster, "WRITE topic t", "READ topic t")
+        added = await cluster.app(principal=ANN.principal).queue("t").add("job")
+        if is_asked_before:
+            awaiting = asyncio.create_task(added.result())
+            await asyncio.wait([awaiting], timeout=0.5)
+        await secure(cluster, "WRITE topic t")
+        if not is_asked_before:
+            awaiting = asyncio.create_task(added.result())
+        async for message in cluster.app(principal=ROOT.principal).queue("t").take(timeout=0.5):
+            message.ack("secret")
+        with pytest.raises(AuthError):
+            await awaiting
+
+    run(scenario)
+
+
 def test_a_revoked_right_withholds_the_events_that_a_call_waits_for():
     async def scenario(cluster):
         await prepare(cluster, {"queue": "true"})

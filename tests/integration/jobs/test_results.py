@@ -6,8 +6,9 @@ from collections import Counter
 import pytest
 from logd_client import Fail, JobFailedError, TimeoutError
 from logd_client._engine.cluster import NodeConnection
-from logd_client._transport.methods import QUEUE_AWAIT
-from logd_wire.errors import ClosedError, UnknownTopicError
+from logd_client._transport.methods import PRODUCE, QUEUE_AWAIT
+from logd_proto.v1.log_pb2 import ProduceRequest
+from logd_wire.errors import ClosedError, InvalidRequestError, UnknownTopicError
 
 from logd.node.services import questions
 from logd.rpc import produce_answers
@@ -237,3 +238,32 @@ async def test_the_queues_of_a_node_share_a_bounded_memory(cluster, monkeypatch)
             assert await results(added) == ["x" * 10_000] * 8
         kept = [len(end.result) for each in dispatchers for end in each.results.known.values()]
         assert 10_000 < sum(kept) <= 100_000
+
+
+@in_memory
+async def test_each_odd_question_gets_an_answer_or_stays_open(cluster):
+    _, echo = echo_of(cluster)
+    job = {"topic_id": (await echo.send(1))._receipt.batch.topic_id}
+    await cluster.create_topic("plain")
+    plain = nodes(cluster)[0].broker.image.topic_named("plain").topic_id
+    expected = [
+        ({"topic_id": b"short"}, ""),
+        ({"topic_id": bytes(16)}, ""),
+        ({"topic_id": plain}, ""),
+        (job | {"partition": -1}, ""),
+        (job | {"partition": 1}, ""),
+        (job | {"offset": -1}, ""),
+        (job | {"no_wait": True}, "pending"),
+        (job | {"no_wait": True, "offset": 2**63 - 1}, "gone"),
+        (job | {"no_wait": True, "offset": -1, "job_id": b"\xff" * 9_000}, "gone"),
+    ]
+    stream = cluster.transport().connect(cluster.address).stream(PRODUCE)
+    asked = [fields | {"id": number} for number, (fields, _) in enumerate(expected)]
+    unanswered = [job | {"id": 99}, job | {"id": 99, "offset": 2**63 - 1}]
+    await stream.write(ProduceRequest(questions=asked + unanswered, withdrawn=[98]))
+    assert [each.state for each in (await stream.read()).answers] == [it for _, it in expected]
+    assert open_questions(cluster) == 1
+    await stream.write(ProduceRequest(questions=[job] * (produce_answers.QUESTIONS_MAX + 1)))
+    with pytest.raises(InvalidRequestError, match="questions"):
+        await stream.read()
+    assert open_questions(cluster) == 0
