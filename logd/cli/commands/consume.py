@@ -58,8 +58,8 @@ finish the write in progress first; if that fails or takes over 2 s, its records
 \b
 --order time merges the partitions by timestamp. Each keeps its own order, so a record that is
 older than the one before it in its partition is printed late.
---latest prints what `logd get` would for each key, sorted by key. It holds about 100 MiB in
-memory, and the other values in a temporary file. --grep applies to these values.
+--latest prints what `logd get` would for each key, sorted by key. --grep applies to these values.
+It needs about 150 MiB of memory, up to 50 MiB for each further node, and a temporary file.
 Both end after the records that existed at startup, as with -e.
 
 \b
