@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
-from logd_proto.v1 import backup_pb2, group_pb2, log_pb2, peer_pb2, queue_pb2
+from logd_proto.v1 import admin_pb2, backup_pb2, group_pb2, log_pb2, peer_pb2, queue_pb2
 from logd_wire.errors import InvalidRequestError
-from logd_wire.limits import KIB, MESSAGE_BYTES_MAX, MIB
+from logd_wire.limits import ERASED_KEYS_MAX, KIB, MESSAGE_BYTES_MAX, MIB
 
 M = TypeVar("M", bound=Message)
 
@@ -31,6 +31,7 @@ _LIMITS: Final[dict[type[Message], RequestLimits]] = {
     log_pb2.ProduceRequest: RequestLimits(MESSAGE_BYTES_MAX, 20_000),
     log_pb2.AppendRequest: RequestLimits(MESSAGE_BYTES_MAX, 100_000),
     backup_pb2.RestoreLogRequest: RequestLimits(MESSAGE_BYTES_MAX, 1_000),
+    admin_pb2.EraseKeysRequest: RequestLimits(MESSAGE_BYTES_MAX, ERASED_KEYS_MAX + 10),
     log_pb2.FetchRequest: RequestLimits(MIB, 100_000),
     log_pb2.HelloRequest: RequestLimits(16 * KIB, 1_000),
     # What 10 000 offsets are, and what the coordinator can keep in one batch of its log.
@@ -41,6 +42,8 @@ _LIMITS: Final[dict[type[Message], RequestLimits]] = {
     peer_pb2.RaftRequest: RequestLimits(MESSAGE_BYTES_MAX, 150_000),
     # The attach of a session that holds and answers 100 000 jobs; or 8 MiB behind other calls.
     peer_pb2.RelayRequest: RequestLimits(10 * MIB, 1_500_000),
+    # The digests of an erasure's keys.
+    peer_pb2.SubmitRequest: RequestLimits(2 * MIB, _DEFAULT.values_max),
     peer_pb2.IdentifyRequest: RequestLimits(16 * KIB, 1_000),
     peer_pb2.HeartbeatRequest: RequestLimits(16 * KIB, 1_000),
     # A chunk, and room for what is said about it.

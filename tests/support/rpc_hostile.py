@@ -74,7 +74,7 @@ UNARY: Final[dict[str, type[Message]]] = {
     **TRANSACTION_UNARY,
 }
 #: Methods that take more values than others.
-_ROOMY: Final = {"Append", "CommitOffsets"}
+_ROOMY: Final = {"Append", "EraseKeys", "CommitOffsets"}
 NAMES: Final = {
     "empty": "",
     "dot": ".",
@@ -314,7 +314,7 @@ def unary_cases() -> Iterable[Case]:
             yield Case(f"{short}: {name}", partial(_expect, method, data, (invalid,)))
         too_much = many(15, 60_000 if short not in _ROOMY else 110_000)
         yield Case(f"{short}: unknown fields", partial(_expect, method, too_much, (invalid,)))
-        if short != "Append":
+        if short not in ("Append", "EraseKeys"):
             endless = b"\x7a\x80\x80\x44" + bytes(0x11 << 16)
             yield Case(f"{short}: too long", partial(_expect, method, endless, (invalid,)))
     for name, text in NAMES.items():

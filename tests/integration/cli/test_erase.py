@@ -4,10 +4,12 @@ import json
 
 import pytest
 from logd_client import Producer
+from logd_wire.limits import ERASED_KEYS_MAX
 
 from logd.cli.exits import ExitCode
 from tests.support.erased import files_with
 from tests.support.nodes import RealNode
+from tests.support.quorum import LONG_SESSIONS, RealCluster
 
 
 def test_the_preview_changes_nothing_and_the_erasure_leaves_no_byte(shell, tmp_path):
@@ -41,6 +43,16 @@ def test_the_preview_changes_nothing_and_the_erasure_leaves_no_byte(shell, tmp_p
         assert b"no unfinished erasure" in shell.run("topic", "erase", "t", "--wait").stderr
         unknown = shell.run("topic", "erase", "u", "--key", "k", "-y")
         assert unknown.returncode == ExitCode.NOT_FOUND_OR_EXISTS
+
+
+def test_the_most_keys_pass_through_a_node_that_is_not_the_controller(shell, tmp_path):
+    keys = b"".join(b"%036d\n" % number for number in range(ERASED_KEYS_MAX))
+    with RealCluster(tmp_path, 2, settings=LONG_SESSIONS) as cluster:
+        shell.environ["LOGD_BOOTSTRAP"] = cluster.nodes[3 - cluster.controller()].address
+        shell.out("topic", "create", "t", "-c", "file.delete.delay.ms=100")
+        shell.out("produce", "t", "-K", ":", stdin=b"%036d:gone\nother:kept\n" % 99_999)
+        shell.out("topic", "erase", "t", "--keys-file", "-", "-y", stdin=keys)
+        assert shell.out("consume", "t", "-e") == b"kept\n"
 
 
 def test_a_key_with_a_schema_is_found_in_each_version(node, tmp_path):
