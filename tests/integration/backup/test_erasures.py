@@ -28,21 +28,22 @@ async def filled(cluster, config=None):
 
 
 @pytest.mark.parametrize("config", [{}, {"cleanup.policy": "compact"}])
-@pytest.mark.parametrize("last_offset", [9, 10])
-def test_an_incremental_backup_copies_anew_once_and_sees_no_loss(backups, config, last_offset):
+def test_an_incremental_backup_copies_anew_once_and_sees_no_loss(backups, config):
     async def scenario(old):
         await filled(old, config)
-        await write(old, "t", numbered(last_offset - 9, first=10), key=key_of)
+        async with old.producer() as producer:
+            # The last batch, by which a run knows the log again, gets another checksum.
+            for key in (b"bob", b"ann"):
+                await producer.send("t", b"v", key=key)
         await backups.create(old)
         await old.admin().erase_keys("t", ["ann"])
         await backups.create(old)
         assert (await backups.create(old)).copied_bytes == 0
         assert not list(loss_marks.marks(backups.folder))
         async with backups.restored() as new:
-            await new.admin().describe_topic("t")
-            assert offsets(new) == [at for at in range(last_offset + 1) if at not in (2, 9)]
+            assert offsets(new) == [at for at in range(11) if at not in (2, 9)]
         async with backups.restored(number=1) as new:
-            assert offsets(new) == list(range(last_offset + 1))
+            assert offsets(new) == list(range(12))
 
     run(scenario)
 

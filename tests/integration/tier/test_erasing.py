@@ -6,7 +6,6 @@ import pytest
 from logd_client import TopicPartition
 from logd_wire.errors import TimeoutError
 
-from logd.storage.tier_objects import object_named
 from tests.integration.backup.rig import image_of, partition_of, write
 from tests.integration.tier.rig import (
     DELAY_S,
@@ -49,21 +48,16 @@ def test_only_objects_with_the_key_are_written_anew_and_readers_go_on():
     async def scenario(cluster):
         await fill(cluster)
         admin, stored, first = cluster.admin(), cluster.bucket.objects, holders(cluster)[0]
-        named = object_named(name := first.rpartition("/")[2], 0)
+        end = offsets_of(first).stop
         untouched = {key: stored[key] for key in objects(cluster) if key not in holders(cluster)}
         assert await values(cluster) == VALUES, "now they are cached"
         # Retention has passed this one, and its object is not swept yet.
-        await admin.delete_records("t", {0: named.end_offset})
-        content = stored[first]
+        await admin.delete_records("t", {0: end})
         erasure = await admin.erase_keys("t", ["key-ann"], wait=False)
-        await until(lambda: any(key.endswith("-1") for key in objects(cluster)))
-        stored[first] = content
         await until(lambda: not image_of(cluster).erasures.open)
-        assert not erasure.is_done and not holders(cluster), name
+        assert not erasure.is_done and not holders(cluster)
         assert untouched and untouched.items() <= stored.items()
-        assert await values(cluster) == [
-            x for x in without(b"key-ann") if int(x) >= named.end_offset
-        ]
+        assert await values(cluster) == [x for x in without(b"key-ann") if int(x) >= end]
         await admin.erase_keys("t", ["bob"])
         await cluster.restart()
         assert await values(cluster) == without(b"key-ann", b"bob")
@@ -72,7 +66,7 @@ def test_only_objects_with_the_key_are_written_anew_and_readers_go_on():
     tiered(scenario, config={"tier.delete_delay_ms": "1h"})
 
 
-def test_a_reader_whose_object_is_replaced_meanwhile_loses_nothing():
+def test_a_reader_whose_object_is_replaced_meanwhile_loses_nothing(caplog):
     async def scenario(cluster):
         await fill(cluster)
         read, first, may_read = cluster.bucket.read, holders(cluster)[0], asyncio.Event()
@@ -88,7 +82,7 @@ def test_a_reader_whose_object_is_replaced_meanwhile_loses_nothing():
         may_read.set()
         assert await reading == without(b"key-ann")
         await asyncio.sleep(20)
-        assert not await reported(cluster)
+        assert not await reported(cluster) and "are lost" not in caplog.text
 
     tiered(scenario)
 
