@@ -2,7 +2,7 @@
 
 A slot is one unit of concurrency: a long-lived task, with a thread once it meets a function. Both
 take job after job from the worker's line, so a quick job costs no task and no switch of threads.
-A slot that takes a job wakes the next one if more jobs wait.
+A slot that takes a job wakes the next one if more jobs wait, at once or after `_ALONE_S`.
 """
 
 from __future__ import annotations
@@ -46,6 +46,8 @@ logger = logging.getLogger("logd.client.worker")
 
 #: Coroutines that never wait get the loop for so long at a time.
 _SLICE_MS: Final = 5.0
+#: Waking a thread costs as much as several quick jobs, so the first works alone for so long.
+_ALONE_S: Final = 0.001
 _NO_THREAD_MS: Final = 1_000
 #: The log tells of a stopped run whose threads go on for so long.
 _LINGERING_S: Final = 1.0
@@ -139,6 +141,21 @@ class Slots:
             self._slots.append(Slot(self._slot_thread()))
             self._begin(self._slots[-1])
 
+    def _ask_for_help(self, call: JobCall | None) -> asyncio.TimerHandle | None:
+        """Wake the next slot. A function that runs alone first gets a moment to finish all jobs."""
+        is_alone = self._threads and len(self._slots) - len(self._idle) == 1
+        if is_alone and self._worker.ready and call is not None and self._runs_in_a_row(call):
+            return self._loop.call_later(_ALONE_S, self._wake_one)
+        self._wake_one()
+        return None
+
+    def _call_off(self, help_timer: asyncio.TimerHandle | None) -> None:
+        if help_timer is not None and not self._worker.ready:
+            help_timer.cancel()
+
+    def _runs_in_a_row(self, call: JobCall) -> bool:
+        return call[1].is_plain_function and not self._has_hooks
+
     def _slot_thread(self) -> HandlerThread:
         return HandlerThread(in_place=not self._threads)
 
@@ -187,7 +204,7 @@ class Slots:
         """Run jobs until none waits. False: a job has left traces in the task, so replace it."""
         worker, task = self._worker, slot.task
         call = self._next()
-        self._wake_one()
+        help_timer = self._ask_for_help(call)
         pause_ms = worker.now_ms() + _SLICE_MS
         while call is not None:
             run, handler, _ = call
@@ -195,8 +212,9 @@ class Slots:
             if not (handler.is_coroutine or self._has_thread(slot, run)):
                 call = self._next()
                 continue
-            if handler.is_plain_function and not self._has_hooks:
+            if self._runs_in_a_row(call):
                 call, outcome = await slot.thread.call(partial(self._run_functions, slot, call))
+                self._call_off(help_timer)
                 if call is None or outcome is None:
                     call = call or self._next()
                     continue

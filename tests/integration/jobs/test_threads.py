@@ -5,10 +5,12 @@ import contextvars
 import os
 import re
 import threading
+import time
 from pathlib import Path
 
 import pytest
 from logd_client import JobFailedError
+from logd_client._jobs import slots
 
 from tests.integration.jobs import test_processes
 from tests.integration.jobs.test_processes import WORKER, read_until
@@ -145,6 +147,20 @@ def test_hooks_run_in_the_thread_of_a_function_and_the_task_of_a_coroutine(app, 
     assert [each.result(30) for each in added] == ["function", "coroutine"]
     assert places == [places[0]] * 5 + [places[5]] * 5
     assert places[0][0] is not threading.current_thread() is places[5][0]
+
+
+def test_a_function_that_runs_alone_gets_a_moment_to_finish_all_jobs(app, queue, monkeypatch):
+    monkeypatch.setattr(slots, "_ALONE_S", 60)
+
+    @queue.task
+    def where():
+        # Lets the loop run.
+        time.sleep(0.002)
+        return threading.get_ident()
+
+    *added, _ = queue.add_many([*[where.job()] * 6, queue.task(app.stop).job()])
+    app.run(32)
+    assert len({each.result(30) for each in added}) == 1
 
 
 def test_an_exit_from_any_thread_leaves_the_worker_running(app, queue):
