@@ -70,7 +70,7 @@ class JobReader:
         """See `Store.cached_frame`. New jobs are in the log's tail."""
         tail, first, end = self._partition.tail, min(offsets), max(offsets) + 1
         # A lease of a few jobs must not decode many others.
-        records_max = 4 * len(offsets) + 16
+        records_max = 4 * len(offsets) + 64
         if tail is None or end - first > records_max:
             return None
         found = tail.read(self._partition.log.active_segment, first, FRESH_BYTES_MAX, end)
