@@ -6,7 +6,7 @@
     lone, kafka   one record at a time: `send_and_wait`, and confluent-kafka
     commit        a group member's commit of one offset
     transaction   a transaction of one record
-    jobs          jobs that are added in bulk and run
+    job, jobs     jobs that are added and run: one at a time, or in bulk
     result, results    jobs whose sender awaits the result: one blocking, or 64 coroutines
     flow          the children of a flow, until their parent has its result
     fanout        a confirmed AMQP message to 8 durable queues, whose consumers acknowledge

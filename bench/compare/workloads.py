@@ -41,6 +41,7 @@ WORKLOADS = {
     "read-one": Workload("read_one", 20),
     "commit": Workload("commit", 15),
     "transaction": Workload("transaction", 6),
+    "job": Workload("job", 20),
     "jobs": Workload("jobs", 500),
     "result": Workload("result", 8),
     "results": Workload("results", 64),

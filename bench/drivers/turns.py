@@ -152,12 +152,29 @@ def _beside_worker(app: aio.App, stack: ExitStack, turn: Callable[[], Awaitable[
     return lambda: loop.run_until_complete(asyncio.wait_for(turn(), STALLED_SECONDS))
 
 
-def jobs(task: Task, stack: ExitStack) -> Turn:
+def _probing(task: Task) -> tuple[aio.App, Any, asyncio.Semaphore]:
     app, handled = aio.App(task.address), asyncio.Semaphore(0)
 
     @app.queue(f"{task.topic}-0").task
     async def probe(number: int) -> None:
         handled.release()
+
+    return app, probe, handled
+
+
+def job(task: Task, stack: ExitStack) -> Turn:
+    app, probe, handled = _probing(task)
+
+    async def turn() -> None:
+        for number in range(task.records):
+            await probe.send(number)
+            await handled.acquire()
+
+    return _beside_worker(app, stack, turn)
+
+
+def jobs(task: Task, stack: ExitStack) -> Turn:
+    app, probe, handled = _probing(task)
 
     async def turn() -> None:
         for _ in await probe.send_many({"number": each} for each in range(task.records)):
@@ -303,7 +320,7 @@ def readers(task: Task, stack: ExitStack) -> Turn:
 _CLIENTS: dict[str, Callable[[Task, ExitStack], Turn]] = {
     each.__name__: each
     for each in (
-        *(send, read, group, lone, commit, transaction, jobs, result, results, flow),
+        *(send, read, group, lone, commit, transaction, job, jobs, result, results, flow),
         *(fetch, fetch_small, copy_small, kafka, producers, readers, fanout, lookup),
         *(append, read_one),
     )
