@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from functools import cached_property
 from itertools import chain, compress
 from operator import is_not
@@ -296,6 +296,11 @@ class ClusterImage:
             and self.voters == other.voters
             and self.cluster_id == other.cluster_id
         )
+
+    def is_same_but_for_erasures(self, other: ClusterImage) -> bool:
+        """Whether nothing else has happened between the two."""
+        names = (each.name for each in fields(self) if each.init and each.name != "erasures")
+        return all(getattr(self, name) is getattr(other, name) for name in names)
 
     def descend_from(self, parent: ClusterImage, touched: Iterable[TopicId]) -> None:
         """Note, of a new image, that only these topics may differ from those of `parent`."""

@@ -3,7 +3,7 @@
     a read -> C verifies -> the open run of each partition's tail -> the commit -> C answers
 
 Python runs here once for each pass over connections. An inlet's grant says that its caller's login
-and rights were checked under the present metadata, so any change ends it.
+and rights were checked under the present metadata, so nearly any change ends it.
 """
 
 from __future__ import annotations
@@ -58,8 +58,10 @@ class Gathering:
     def check(self) -> None:
         """End the grants that no longer hold. It precedes all taking, in the same callback."""
         broker = self._broker
-        if (image := broker.image) is not self._image or not broker.takes_writes:
-            self._image = image
+        before, self._image = self._image, broker.image
+        # Each node reports on an erasure every second, and renewing all grants is slow.
+        is_same = before is self._image or before.is_same_but_for_erasures(self._image)
+        if not (is_same and broker.takes_writes):
             self.hub.revoke()
         self.tick.count()
 

@@ -162,3 +162,12 @@ def test_finished_erasures_are_bounded_but_each_topic_keeps_its_last():
     assert len(machine.image.erasures.by_id) == FINISHED_KEPT + 2
     run(machine, DeleteTopic("t"))
     assert [*machine.image.erasures.by_id.values()] == [machine.image.erasures.last_of(other)]
+
+
+def test_an_image_tells_whether_only_erasures_have_changed():
+    before = (machine := cluster()).image
+    for command in (ERASE, BOUND, done(1)):
+        run(machine, command)
+    assert machine.image.is_same_but_for_erasures(before)
+    run(machine, AlterTopic("t", partitions=3))
+    assert not machine.image.is_same_but_for_erasures(before)
