@@ -534,4 +534,39 @@ BUGS = (
         tests("acceptance/test_soak.py", "outlast_a_kill", "-m long"),
         "the share group has skipped a record",
     ),
+    # Erasure.
+    Bug(
+        "a-returning-replica-skips-an-erasure",
+        "logd/runtime/compaction/erasure_keeper.py",
+        "    def start(self) -> None:\n",
+        "    def start(self) -> None:\n        for it in self._local.values(): it.is_done = True\n",
+        simulation("replicas.run", "1000000:1000012", "erased,power_loss"),
+        "erased-(stays|served)",
+    ),
+    Bug(
+        "an-erasure-leaves-the-journal",
+        "logd/storage/journal.py",
+        "        if holds_some:\n",
+        "        return True\n        if holds_some:\n",
+        tests("integration/runtime/test_erasure.py", "the_bytes_go"),
+        "assert .'journal/",
+    ),
+    Bug(
+        "an-erasure-leaves-the-active-segment",
+        "logd/storage/cleaner/steps.py",
+        "        elif source.next_offset <= self._plan.replaced_end:\n",
+        "        elif source.next_offset > self._plan.replaced_end:\n"
+        "            yield self._result(source.next_offset)\n"
+        "        elif source:\n",
+        simulation("run", "0:6", "erased,reset"),
+        "erased-stays",
+    ),
+    Bug(
+        "a-repair-brings-an-erased-record-back",
+        "logd/storage/rebuilding.py",
+        "erased(batches, self.rules)",
+        "batches",
+        tests("integration/runtime/test_erasure.py", "brings_nothing_back"),
+        "in finished",
+    ),
 )

@@ -13,6 +13,8 @@ STATES = (
     "crash while starting",
     "dedup hit",
     "disk full",
+    "erasure finished",
+    "erasure found open by a start",
     "fsync failed",
     *JOURNAL_STATES,
     "ledger compaction",

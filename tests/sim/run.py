@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 
+from tests.sim import erased
 from tests.sim.commands import Command
 from tests.sim.coverage import RARE, STATES
 from tests.sim.faults import FAULTS
@@ -16,7 +17,7 @@ COMMAND = Command(
     "tests.sim.run",
     __doc__,
     run_seed,
-    FAULTS,
+    (*FAULTS, erased.NAME),
     STATES,
     RARE,
     {"acks": "acknowledgements", "faults": "faults", "virtual_s": "virtual s"},

@@ -24,6 +24,7 @@ from logd.testing.network import LinkProfile, SimNetwork
 from logd.testing.process import ProcessDiedError, SimProcess
 from logd.testing.rng import SimRng
 from logd.testing.trace import Trace
+from tests.sim import erased
 from tests.sim.admins import AdminWorker, create_topics
 from tests.sim.checker import check
 from tests.sim.consumers import ConsumerWorker, drain
@@ -94,7 +95,8 @@ class Simulation:
         self.trace = Trace(self.loop.time, sink=sink)
         self.sometimes = Sometimes()
         self.plan = draw_plan(self.rng.child("plan"), few=seed >= FEW_FROM)
-        if faults:
+        self._erases = erased.NAME in faults if faults else self.rng.child(erased.NAME).chance(0.4)
+        if faults := tuple(name for name in faults if name != erased.NAME):
             self.plan = replace(self.plan, faults=faults)
         self.trace(f"plan {self.plan}")
         self.network = SimNetwork(
@@ -197,6 +199,9 @@ class Simulation:
         producing.append(loop.create_task(keyed.run(), name="keyed"))
         retained = RetainedWorker(world)
         producing.append(loop.create_task(retained.run(), name="retained"))
+        erasing = erased.ErasedWorker(world, [self.process])
+        if self._erases:
+            producing.append(loop.create_task(erasing.run(), name="erased"))
         scratch = ScratchWorker(world)
         reading.append(loop.create_task(scratch.run(), name="scratch"))
         nemesis = loop.create_task(self.nemesis.run(), name="nemesis")
@@ -213,6 +218,7 @@ class Simulation:
         await self._within("topics are described", scratch.check())
         await self._within("keys are read", keyed.check())
         await self._within("what is old goes", retained.check())
+        await self._within("erasures finish", erasing.check())
         self._note_cleaning()
         self._read_log()
         self._rotting = True

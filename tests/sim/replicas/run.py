@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 
+from tests.sim import erased
 from tests.sim.commands import Command
 from tests.sim.replicas import bit_rot
 from tests.sim.replicas.coverage import RARE, STATES
@@ -17,7 +18,7 @@ COMMAND = Command(
     "tests.sim.replicas.run",
     __doc__,
     run_seed,
-    (*FAULTS, BAD_JOURNAL, bit_rot.NAME),
+    (*FAULTS, BAD_JOURNAL, bit_rot.NAME, erased.NAME),
     STATES,
     RARE,
     {

@@ -25,6 +25,7 @@ from logd.testing.loop import VirtualLoop
 from logd.testing.network import LinkProfile, SimNetwork
 from logd.testing.rng import SimRng
 from logd.testing.trace import Trace
+from tests.sim import erased
 from tests.sim.checker import check
 from tests.sim.consumers import ConsumerWorker, drain
 from tests.sim.coverage import Sometimes
@@ -141,7 +142,8 @@ class ReplicaSimulation:
 
     def _choose_faults(self, only: tuple[str, ...]) -> None:
         self.rots = bit_rot.NAME in only if only else self.rng.child(bit_rot.NAME).chance(0.25)
-        left_out = (bit_rot.NAME, *bit_rot.EXCLUDED) if self.rots else ()
+        self._erases = erased.NAME in only if only else self.rng.child(erased.NAME).chance(0.4)
+        left_out = (erased.NAME, *((bit_rot.NAME, *bit_rot.EXCLUDED) if self.rots else ()))
         drawn = self.plan.faults + (BAD_JOURNAL,) * self.rng.child(BAD_JOURNAL).chance(0.3)
         faults = tuple(name for name in only or drawn if name not in left_out)
         self.plan = replace(self.plan, faults=faults)
@@ -191,6 +193,9 @@ class ReplicaSimulation:
         trimmed = TrimmedWorker(world)
         producing.append(loop.create_task(trimmed.run(), name="trimmed"))
         copies = KeyedCopies(world, keyed, self.processes)
+        erasing = erased.ErasedWorker(world, list(self.processes.values()), crash_chance=0.01)
+        if self._erases:
+            producing.append(loop.create_task(erasing.run(), name="erased"))
         readers = [ConsumerWorker(world, f"c{n}") for n in range(self.plan.consumers)]
         reading = [loop.create_task(each.run(), name="consumer") for each in readers]
         nemesis = loop.create_task(self.nemesis.run(), name="nemesis")
@@ -220,6 +225,7 @@ class ReplicaSimulation:
         await self._within("copies are compacted", copies.check())
         await self._within("all are in sync at the end", self.nodes.wait_in_sync(partitions))
         trimmed.check(self.nodes)
+        await self._within("erasures finish", erasing.check())
         for task in (*supervisors, *observers):
             task.cancel()
         for process in self.processes.values():
