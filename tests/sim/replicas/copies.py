@@ -105,6 +105,9 @@ class KeyedCopies:
         """Compact until no delete is left; then all copies and a consumer must have the same."""
         if not self._worker.kept:
             return
+        # A replica whose journal was spoiled is in sync before its repair has ended.
+        while any(copy.is_damaged for copy in self.copies().values()):
+            await self._world.client_clock.sleep_ms(LOOK_MS)
         await self._forget_deletes()
         copies = {node_id: rows(copy.view) for node_id, copy in self.copies().items()}
         wanted = await self._worker.read()
