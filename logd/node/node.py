@@ -17,6 +17,7 @@ import logging
 from collections.abc import Coroutine, Sequence
 from dataclasses import replace
 from functools import partial
+from operator import attrgetter
 from typing import Any
 
 from logd_wire.errors import (
@@ -401,12 +402,13 @@ class Node:
             steady=self._steady,
             spawn=self._spawn,
         )
-        context = LeaderContext(
-            "job", lambda: member.session.serving, ports.disk, ports.clock, self._steady
-        )
+        # Each turn of a queue calls these, and they add no frame of Python.
+        serving = partial(attrgetter("session.serving"), member)
+        image = partial(attrgetter("metadata.image"), member)
+        context = LeaderContext("job", serving, ports.disk, ports.clock, self._steady)
         state_bytes_max = config.limits.queue_state_bytes
         self._queues = QueueCoordinator(
-            context, lambda: member.metadata.image, self._spawn, config.metrics, state_bytes_max
+            context, image, self._spawn, config.metrics, state_bytes_max
         )
 
     def _led(self, partition: Partition) -> None:

@@ -57,7 +57,9 @@ class Decisions:
 
     def _do(self, step: Step, *, urgent: bool = True, wall_ms: int = 0) -> None:
         """`wall_ms` is the time of a step that has none of its own."""
-        for part, size in step_sizes.split(step, TURN_BYTES):
+        size = step_sizes.bytes_of(step)
+        parts = [(step, size)] if size <= TURN_BYTES else step_sizes.split(step, TURN_BYTES)
+        for part, size in parts:
             self.state.apply(part)
             self._steps.append(part)
             self._urgent = self._urgent or urgent

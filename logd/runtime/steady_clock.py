@@ -54,7 +54,10 @@ class SteadyClock:
 
     def calendar_offset_ms(self) -> int:
         """How far the calendar is ahead of this clock."""
-        before_ms, wall_ms, after_ms = self.wall_ms(), self.calendar.wall_ms(), self.wall_ms()
+        before_ms, wall_ms = self.wall_ms(), self.calendar.wall_ms()
+        is_ahead = wall_ms - self._offset_ms > before_ms + NOISE_MS
+        # A pause between the two readings looks like a step.
+        after_ms = self.wall_ms() if is_ahead else before_ms
         if not before_ms - NOISE_MS <= wall_ms - self._offset_ms <= after_ms + NOISE_MS:
             step_ms, self._offset_ms = wall_ms - after_ms - self._offset_ms, wall_ms - after_ms
             # Smaller steps also come from the guard, which leads this clock to the calendar.

@@ -314,9 +314,9 @@ class QueueCoordinator:
             if driver is None or driver.machine is None or not driver.leads:
                 raise not_open_yet(partition.name)
             check_room(driver.machine.queue, config, options, driver.incoming)
-        if options.deduplications and not is_forwarded and driver and driver.machine:
-            check_claims(driver.machine.queue.state.deduplication, options)
-        state = driver.machine.queue.state if driver and driver.machine else None
+        state = machine.queue.state if driver and (machine := driver.machine) else None
+        if options.deduplications and not is_forwarded and state is not None:
+            check_claims(state.deduplication, options)
         self.budget.check(partition, state, options)
         if options.sent_by:
             self.budget.place_follow_ups(options)

@@ -17,6 +17,7 @@ from logd_wire import (
     encode_batch,
     iter_headers,
     iter_records,
+    read_header,
 )
 from logd_wire.batch import CODEC_MASK, CONTROL_BIT
 from logd_wire.errors import DataLossError, LogdError
@@ -67,7 +68,10 @@ class JobReader:
         self._used = False
 
     def cached_frame(self, offsets: Sequence[int]) -> Frame | None:
-        """See `Store.cached_frame`. New jobs are in the log's tail."""
+        """See `Store.cached_frame`. New jobs are in the log's tail.
+
+        A batch that is leased whole is its own frame.
+        """
         tail, first, end = self._partition.tail, min(offsets), max(offsets) + 1
         # A lease of a few jobs must not decode many others.
         records_max = 4 * len(offsets) + 64
@@ -76,7 +80,12 @@ class JobReader:
         found = tail.read(self._partition.log.active_segment, first, FRESH_BYTES_MAX, end)
         if found is None or found[1] < end or len(found[0]) > FRESH_BYTES_MAX:
             return None
-        return _frame_from(found[0], offsets, records_max)
+        batches, header = found[0], read_header(found[0])
+        is_whole = header.base_offset == first and header.last_offset_delta == end - first - 1
+        is_plain = not header.attributes and header.base_timestamp >= 0
+        if is_whole and is_plain and list(offsets) == list(range(first, end)):
+            return batches, len(offsets)
+        return _frame_from(batches, offsets, records_max) if len(offsets) < RUN_JOBS_MIN else None
 
     async def frame(self, offsets: Sequence[int], revisions: Mapping[int, Revision]) -> Frame:
         """See `Store.frame`."""
@@ -142,11 +151,6 @@ def _frame_from(batches: bytes, offsets: Sequence[int], records_max: int) -> Fra
             if header.attributes & CONTROL_BIT:
                 continue
             if header.attributes & CODEC_MASK or header.records_count > records_max:
-                return None
-            is_frame = not (position or header.attributes) and header.base_timestamp >= 0
-            if is_frame and list(offsets) == list(range(header.base_offset, header.next_offset)):
-                return batches, len(offsets)
-            if len(offsets) >= RUN_JOBS_MIN:
                 return None
             records += decode_batch(batches, position, verify=False)
     except LogdError:

@@ -318,7 +318,8 @@ class Dispatcher:
                     self.wake()
                 if link := self._links.get(session):
                     link.send_reply(reply)
-            _answer(callers, None)
+            if callers:
+                _answer(callers, None)
 
     def close(self, error: LogdError) -> None:
         """Fail all links and callers with this error, and take no more turns."""

@@ -346,8 +346,10 @@ class QueueDriver(Leadership[Dispatcher]):
 
     def write_error(self) -> LogdError | None:
         partition = self.partition
-        if not self._goes_on():
-            return self._loading("this node is out of service") if self.leads else self._moved()
+        if not self.leads:
+            return self._moved()
+        if not self._context.serving():
+            return self._loading("this node is out of service")
         if len(partition.state.isr) < partition.min_isr:
             return too_few_in_sync(partition.name, partition.state, partition.min_isr, after=False)
         return None

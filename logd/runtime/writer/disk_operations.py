@@ -191,17 +191,19 @@ class QueuedAppend:
     @property
     def suits_tail(self) -> bool:
         """False: `enter_tail` would decline."""
-        if self.entries[0][1].attributes & TRANSACTIONAL_BIT:
+        if (attributes := self.entries[0][1].attributes) & TRANSACTIONAL_BIT:
             return False
+        checks = self.target.checks_records and attributes != CONTROL_BIT
         # The loop would check the records, and a small batch may decompress to a large one.
-        if self.target.checks_records and any(it[1].attributes & CODEC_MASK for it in self.entries):
+        if checks and any(it[1].attributes & CODEC_MASK for it in self.entries):
             return False
         return self.size <= max(STAGED_BYTES_MAX, self.count * _MEAN_BYTES_MAX)
 
     def enter_tail(self, tail: compiled.Tail, *, is_journaled: bool) -> bool:
         """Have the compiled commit do what `perform` would. False: nothing has changed."""
         entries, offset = self.entries, self.target.log.written_end
-        if self.target.checks_records and any(self._checked(it, True) is not it for it in entries):
+        checks = self.target.checks_records and not entries[0][1].attributes & CONTROL_BIT
+        if checks and any(self._checked(it, True) is not it for it in entries):
             return False
         batches = b"".join([entry[0] for entry in entries])
         if (append_ms := tail.append(batches, self.leader_epoch, is_journaled)) is None:
