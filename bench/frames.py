@@ -13,7 +13,7 @@ from bench.task import Figures, Task
 from logd.cli.benchmark.events import PARTITIONS
 
 #: The records of each kind of frame that `bench.drivers.frames` makes.
-RECORDS: Final = {"flights": 1_000_000, "narrow": 1_000_000, "wide": 100_000, "avro": 200_000}
+RECORDS: Final = {"flights": 1_000_000, "narrow": 1_000_000, "wide": 100_000, "avro": 100_000}
 
 
 @contextmanager

@@ -46,10 +46,10 @@ def _frame(kind: str, rows: int) -> pl.DataFrame:
     names = {"narrow": ["delay"], "wide": [f"n{n}" for n in range(200)]}.get(kind, _FLIGHT_NUMBERS)
     texts = () if kind == "narrow" else ("carrier", "origin", "dest")
     return pl.select(
-        tailnum="N" + number(0, 4000).cast(pl.String),
+        ("N" + number(0, 4000).cast(pl.String)).alias("tailnum"),
         # As in real data, a column may begin with many nulls.
-        **{name: pl.when(row >= 20 * n).then(number(n, 1000)) for n, name in enumerate(names)},
-        **{name: number(n, 1000).cast(pl.String) for n, name in enumerate(texts)},
+        *(pl.when(row >= 20 * n).then(number(n, 1000)).alias(it) for n, it in enumerate(names)),
+        *(number(n, 1000).cast(pl.String).alias(it) for n, it in enumerate(texts)),
         time_hour=((int(time.time()) - (rows - row) // 100) * 10**6).cast(pl.Datetime("us", "UTC")),
     )
 

@@ -83,6 +83,7 @@ def test_a_late_field_is_a_column(name, chunk):
         ('["x"]', '["x",1]', None),
         ('{"b":"x"}', '{"b":1}', None),
         ("1.5", str(2**53 + 1), None),
+        ("[1.5]", f"[{2**53 + 1}]", None),
         (str(2**53 + 1), "1.5", None),
         ("1", str(2**130 + 1), None),
         ("1.5", "1e400", None),
