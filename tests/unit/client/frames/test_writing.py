@@ -172,7 +172,7 @@ def test_a_timestamp_is_cut_and_a_naive_one_is_local():
     frame = pl.DataFrame({"naive": [last], "aware": [last.replace(tzinfo=UTC)]})
     try:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("TZ", "XXX-2")
+            patch.setenv("TZ", "EET-2")
             time.tzset()
             found = [sent(frame, None, name)[0].timestamp for name in frame.columns]
     finally:
