@@ -6,7 +6,7 @@ from decimal import Decimal
 import polars as pl
 import pytest
 from logd_client import ConfigError, Record, SerializationError
-from logd_client._frames import json_rows, shapes
+from logd_client._frames.json_rows import JsonRows
 from logd_client._frames.reading import FrameReader
 
 PLACES = ["_partition", "_offset", "_timestamp", "_key"]
@@ -173,15 +173,20 @@ def test_a_wrong_schema_is_refused(schema):
         read([], schema)
 
 
-def test_names_that_are_data_are_refused(monkeypatch):
-    monkeypatch.setattr(shapes, "FIELDS_MAX", 10)
-    with pytest.raises(SerializationError, match=r"offset 109.*10 fields"):
-        read(field(*(f'{{"user{number}":1}}' for number in range(20))))
+def test_names_that_are_data_are_refused():
+    with pytest.raises(SerializationError, match=r"offset 5099.*5000 fields"):
+        read(field(*(f'{{"user{number}":1}}' for number in range(5010))), chunk=6000)
 
 
-def test_python_parses_only_a_few_ordinary_values(monkeypatch):
-    parsed, load = [], json_rows.load_json
-    monkeypatch.setattr(json_rows, "load_json", lambda data: parsed.append(data) or load(data))
+def test_python_parses_only_a_few_ordinary_values():
+    parsed = []
+
+    class CountingRows(JsonRows):
+        def _fitted(self, row, data):
+            parsed.append(row)
+            return super()._fitted(row, data)
+
     value = '{"id": %d, "at": %d, "é": "\\u00e9", "lines": [{"price": 1.5e-3, "gift": false}]}'
-    assert len(read([value % (number, 2**60 + number) for number in range(3000)])) == 3000
+    values = [(value % (number, 2**60 + number)).encode() for number in range(3000)]
+    assert len(CountingRows({}).frame(values)) == 3000
     assert 0 < len(parsed) < MANY
