@@ -75,9 +75,16 @@ class Member:
                 if self._try_round() and self._has_reached_the_ends():
                     return
                 consumer.getmany(timeout=_POLL_SECONDS)
-            if self._ends is None:
-                self._ends = self._export.reader.end_offsets(self._places)
+            self._write_what_waits()
+
+    def _write_what_waits(self) -> None:
+        try:
+            self._ends = self._ends or self._export.reader.end_offsets(self._places)
             self._try_round()
+        except LogdError as error:
+            if not error.retriable:
+                raise
+            self._export.warn(f"{one_line(error)}; the records that wait stay for the next run")
 
     def _forget(self, partitions: list[TopicPartition]) -> None:
         for partition in partitions:

@@ -84,9 +84,12 @@ class Topic:
         return done.stderr.decode()
 
     def member(self, target, *options, signals=()):
+        return self.start(target, "-g", self.name, *BRIEF, *options, signals=signals)
+
+    def start(self, target, *options, signals=()):
         """`signals`: "before" or "after", and the name of a signal."""
         program = ["-c", _SIGNALLING, *signals] if signals else ["-m", "logd"]
-        words = ["export", self.name, str(target), "-g", self.name, *BRIEF, *options]
+        words = ["export", self.name, str(target), *options]
         process = subprocess.Popen(
             [sys.executable, *program, *words], env=self.shell.environ, stderr=subprocess.PIPE
         )

@@ -6,9 +6,10 @@ import polars as pl
 import pytest
 
 from tests.integration.cli.conftest import Shell
-from tests.integration.export.conftest import places, serving
+from tests.integration.export.conftest import places, serving, stop
 from tests.integration.export.test_members import kill_and_pause
 from tests.support import s3
+from tests.support.quorum import wait_for
 
 
 @pytest.fixture(scope="module")
@@ -44,6 +45,21 @@ def test_a_range_and_a_group_reach_a_bucket(server, topic):
 def test_a_kill_and_a_pause_repeat_no_record_in_a_bucket(server, topic):
     kill_and_pause(topic, server.url("faults"))
     assert places(table_in(server, "faults")) == topic.sent
+
+
+@pytest.mark.long
+def test_a_member_outlasts_a_silent_bucket(server, topic, monkeypatch):
+    monkeypatch.setitem(topic.shell.environ, "AWS_TIMEOUT", "1s")
+    topic.fill(10)
+    member = topic.member(server.url("silent"), "--every", "10ms")
+    wait_for("the first files", lambda: topic.lag() == 0)
+    with server.stalled():
+        topic.fill(10)
+        assert any(b"trying again" in line for line in member.stderr)
+        topic.fill(10)
+    wait_for("the next files", lambda: topic.lag() == 0)
+    stop(member)
+    assert places(table_in(server, "silent")) == topic.sent
 
 
 def test_a_server_that_ignores_conditions_is_refused_each_time(topic, tmp_path):

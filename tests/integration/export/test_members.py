@@ -1,5 +1,6 @@
 """With -g, every record is in exactly one file."""
 
+import contextlib
 import os
 import random
 import signal
@@ -8,7 +9,9 @@ from functools import partial
 import polars as pl
 import pytest
 
-from tests.integration.export.conftest import places, stop
+from tests.integration.cli.conftest import Shell, clean_environ
+from tests.integration.export.conftest import Topic, places, stop
+from tests.support.nodes import RealNode
 from tests.support.quorum import wait_for
 
 
@@ -71,6 +74,37 @@ def test_records_that_left_the_topic_are_named(topic, tmp_path):
     done = topic.export(tmp_path, "-g", topic.name, "-e")
     assert (done.returncode, b"offsets 1 to 2 were trimmed" in done.stderr) == (1, True)
     assert pl.read_parquet(tmp_path)["n"].to_list() == [0, 3]
+
+
+def test_aborted_records_leave_neither_rows_nor_lag(topic, tmp_path):
+    topic.fill(2)
+    topic.catch_up(tmp_path)
+    options = ("-J", "--transactional-id", topic.name)
+    lines = b'{"payload": "{}", "partition": 0}\nbad\n'
+    assert topic.shell.run("produce", topic.name, *options, stdin=lines).returncode == 1
+    wait_for(
+        "the marker is passed", lambda: "0 files" in topic.catch_up(tmp_path) and not topic.lag()
+    )
+    topic.fill(2)
+    topic.catch_up(tmp_path)
+    assert places(pl.read_parquet(tmp_path)) == topic.sent
+
+
+@pytest.mark.long
+def test_a_member_outlasts_its_node(tmp_path):
+    with RealNode(tmp_path / "data") as node, contextlib.ExitStack() as stack:
+        topic = Topic(Shell(clean_environ(tmp_path) | {"LOGD_BOOTSTRAP": node.address}), stack)
+        topic.fill(10)
+        member = topic.member(tmp_path / "lake", "--every", "10ms", "-Xrequest.timeout.ms=1000")
+        wait_for("the first files", lambda: topic.lag() == 0)
+        node.kill()
+        assert any(b"trying again" in line for line in member.stderr)
+        node.start()
+        topic.fill(10)
+        wait_for("the next files", lambda: topic.lag() == 0)
+        node.kill()
+        stop(member)
+    assert places(pl.read_parquet(tmp_path / "lake")) == topic.sent
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 """What `logd export` writes, as DuckDB and Polars read it."""
 
 import json
+import signal
 from datetime import UTC, datetime
 
 import duckdb
@@ -36,6 +37,14 @@ def test_a_range_of_times_is_found_among_other_records(topic, tmp_path):
     topic.export(tmp_path, "-o", "@2026-11-02T00:00Z:@2026-11-03T00:00Z")
     assert rows_of(tmp_path, "day", "_offset", "_key") == [(2, 0, b"k"), (2, 3, b"k")]
     assert set(pl.read_parquet(tmp_path)["_timestamp"]) == {datetime(2026, 11, 2, tzinfo=UTC)}
+
+
+def test_a_range_that_is_stopped_says_that_it_is_incomplete(topic, tmp_path):
+    topic.fill(2)
+    stopped = topic.start(tmp_path, signals=("before", "SIGTERM"))
+    assert b"is incomplete, with 0 records" in stopped.communicate(timeout=60)[1]
+    assert stopped.returncode == -signal.SIGTERM
+    assert rows_of(tmp_path, "_offset") == []
 
 
 def test_an_empty_range_is_a_table_without_rows(topic, tmp_path):
