@@ -9,6 +9,7 @@ from functools import partial
 import polars as pl
 import pytest
 
+from logd.exports.destinations import Directory
 from tests.integration.cli.conftest import Shell, clean_environ
 from tests.integration.export.conftest import Topic, places, stop
 from tests.support.nodes import RealNode
@@ -52,6 +53,24 @@ def test_the_files_decide_where_a_group_continues(topic, tmp_path):
     topic.shell.out("group", "delete", topic.name, "-y")
     topic.fill(10)
     assert "10 records in 2 files" in topic.catch_up(tmp_path)
+    assert places(pl.read_parquet(tmp_path)) == topic.sent
+
+
+def test_the_loser_of_a_name_continues_where_the_winner_ends(topic, tmp_path, monkeypatch):
+    def publish_late(self, draft, name, publish=Directory.publish):
+        if not first.exists():
+            first.write_bytes(winner)
+        return publish(self, draft, name)
+
+    topic.send({"n": 0})
+    topic.catch_up(tmp_path)
+    (first,) = tmp_path.glob("part-*")
+    winner = first.read_bytes()
+    first.unlink()
+    topic.shell.out("group", "delete", topic.name, "-y")
+    topic.send({"n": 1})
+    monkeypatch.setattr(Directory, "publish", publish_late)
+    topic.catch_up(tmp_path)
     assert places(pl.read_parquet(tmp_path)) == topic.sent
 
 
