@@ -25,6 +25,7 @@ CASES: Final = {
     "segments": Case(
         records.segments, 16_000, "segments removed at once", {"retention.check.interval.ms": "1s"}
     ),
+    "erasure": Case(records.erasure, 100_000, "the keys of one erasure"),
     "transaction": Case(records.transaction, 10_000, "partitions of one transaction"),
     "transactional-ids": Case(
         records.transactional_ids, 100_000, "transactional ids in each of 16 coordinator partitions"

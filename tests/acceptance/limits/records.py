@@ -72,6 +72,17 @@ async def _files_gone(rig: Rig) -> None:
     await until(lambda: asyncio.to_thread(are_few))
 
 
+async def erasure(rig: Rig, count: int) -> None:
+    keys = [b"%036d" % number for number in range(count)]
+    await rig.admin.create_topic("keyed", partitions=3, config={"file.delete.delay.ms": "1s"})
+    rig.phase("produce")
+    async with aio.Producer(rig.cluster.bootstrap, delivery_timeout_ms=PATIENCE_MS) as producer:
+        for sent in [await producer.send("keyed", b"1", key=key) for key in keys]:
+            await sent
+    rig.phase("erase")
+    await rig.admin.erase_keys("keyed", keys, timeout=PATIENCE_MS / 1000)
+
+
 async def segments(rig: Rig, count: int) -> None:
     await rig.topic("long", 1, **{"segment.bytes": 1024, "file.delete.delay.ms": "1s"})
     rig.phase("produce")
