@@ -72,7 +72,7 @@ MORE = {
 #: The seeds of CI: a few that reach most states, and some of `MORE`. `make test-long` runs the
 #: others. One seed of flows has only a fifth of the kills.
 SAMPLE = {
-    "node": (2, 5, 23, FEW_FROM + 307),
+    "node": (2, 1, 5, 23, FEW_FROM + 307),
     "groups": (2, 6, 12, 32),
     "concurrent": (2, 6),
     "queues": range(30),
