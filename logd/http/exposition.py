@@ -330,6 +330,8 @@ def _of_gauges(gauges: Gauges) -> Iterator[_Sample]:
     for name, of_gauges in _OF_GAUGES.items():
         yield name, of_gauges(gauges)
     yield from _of_budgets(gauges)
+    yield from (("logd_producer_ids", count, place) for place, count in gauges.producer_ids.items())
+    yield "logd_producer_ids_recalled_total", gauges.recalled_producer_ids
     for found in gauges.partitions:
         labels = gauges.label_of(found.topic), str(found.partition)
         for name, of_partition in _OF_PARTITION.items():

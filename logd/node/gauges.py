@@ -83,6 +83,9 @@ class Gauges:
     shared: dict[str, tuple[int, int]]
     #: The largest queues in memory, with their bytes; "" stands for all others.
     memory_queues: tuple[tuple[str, int], ...]
+    #: Idempotent producers of all partitions, by where their state is.
+    producer_ids: dict[str, int]
+    recalled_producer_ids: int
     writer_queue: int
     is_enforcing: bool
     writer_busy_ms: int
@@ -112,6 +115,7 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
     detailed = metrics.partitions_max if metrics.per_partition else 0
     short = yield from count_partitions(image.topics.values())
     damaged, recovery = yield from _of_logs(here)
+    producer_ids = yield from _of_producers(here)
     details: list[PartitionGauges] = []
     for some in slices(here[:detailed], ITEMS_AT_ONCE):
         details += (_of_partition(partition, image) for partition in some)
@@ -133,6 +137,8 @@ def measure(broker: Broker, partitions: Partitions, driver: DiskDriver) -> Pausi
         },
         shared={each.name: (each.used, each.limit) for each in uses(broker)},
         memory_queues=_of_memory_queues(broker, min(detailed, _MEMORY_QUEUES_SHOWN)),
+        producer_ids=producer_ids,
+        recalled_producer_ids=driver.producers.recalled,
         writer_queue=driver.waiting,
         is_enforcing=image.access.mode is Mode.ENFORCED,
         writer_busy_ms=driver.busy_ms,
@@ -213,6 +219,17 @@ def _of_partition(partition: Partition, image: ClusterImage) -> PartitionGauges:
         segments=view.segment_count,
         damaged_ranges=len(view.damage),
     )
+
+
+def _of_producers(partitions: Iterable[Partition]) -> Pausing[dict[str, int]]:
+    memory = disk = 0
+    for some in slices(partitions, _COUNTED_AT_ONCE):
+        for partition in some:
+            producers = partition.log.producer_state
+            memory += producers.cached
+            disk += producers.by_id.spilled
+        yield
+    return {"memory": memory, "disk": disk}
 
 
 def _of_logs(partitions: Iterable[Partition]) -> Pausing[tuple[int, RecoveryGauges]]:

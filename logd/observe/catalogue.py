@@ -104,6 +104,17 @@ _NODE: Final = (
     ),
     _gauge("logd_budget_limit_bytes", "Size of the budget.", "budget"),
     _gauge(
+        "logd_producer_ids",
+        "Idempotent producers that the node remembers in `memory` or on `disk`, "
+        "counted once for each of their partitions.",
+        "place",
+    ),
+    _counter(
+        "logd_producer_ids_recalled_total",
+        "Times that a partition has read a producer back from the disk. "
+        "If it keeps rising, raise producer.ids.cached.",
+    ),
+    _gauge(
         "logd_shared_used_ratio",
         "Use of a limit that teams share: `message_memory` and `inodes`; `transactional_ids` and "
         "`classic_groups` in the fullest partition of a coordinator; and on the controller "

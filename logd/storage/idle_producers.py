@@ -82,6 +82,8 @@ class ProducerBudget:
     def __init__(self, spare_bytes: Callable[[], int], room: int = 0) -> None:
         self.spare_bytes = spare_bytes
         self.room = room
+        #: How many have come back from the disk.
+        self.recalled = 0
 
 
 class IdleProducers:

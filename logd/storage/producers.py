@@ -187,6 +187,7 @@ class ProducerState:
         cached.spilled = idle.count
         cached.load(b"".join(entries))
         idle.budget.room -= len(entries)
+        idle.budget.recalled += len(entries)
         return True
 
     def _recalled(self, producer_id: int) -> bytes | None:

@@ -5,6 +5,9 @@ import asyncio
 import pytest
 from logd_client import FencedError
 
+from logd.http.exposition import render
+from logd.http.snapshot import Snapshot
+from logd.runtime.pacing import unpaced
 from logd.testing import run
 
 
@@ -34,6 +37,31 @@ def test_the_bound_holds_through_restarts_and_nobody_is_forgotten():
             await check(records)
 
     run(scenario, config={"producer.ids.cached": "10"})
+
+
+def test_metrics_show_where_producers_are_and_that_one_came_back():
+    async def shown(cluster):
+        await asyncio.sleep(1)
+        snapshot = Snapshot("1", 1, True, 1, 1, 0, [], gauges=cluster.process.node.gauges())
+        lines = unpaced(render(snapshot, {}, "")).body.decode().splitlines()
+        found = dict(each.split() for each in lines if each.startswith("logd_producer_ids"))
+        names = '{place="memory"}', '{place="disk"}', "_recalled_total"
+        return [float(found["logd_producer_ids" + name]) for name in names]
+
+    async def scenario(cluster):
+        await cluster.create_topic("t")
+        producers = [cluster.producer() for _ in range(12)]
+        for producer in producers:
+            await producer.send_and_wait("t", b"v")
+        memory, disk, recalled = await shown(cluster)
+        assert 0 < memory <= 8
+        assert (memory + disk, recalled) == (12, 0)
+
+        await producers[0].send_and_wait("t", b"v")
+        memory, disk, recalled = await shown(cluster)
+        assert (memory + disk, recalled) == (12, 1)
+
+    run(scenario, config={"producer.ids.cached": "8"})
 
 
 async def commit(producer):
