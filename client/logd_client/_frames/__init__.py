@@ -6,6 +6,7 @@ json_rows    JSON values as columns
 shapes       the types of JSON fields, and the check that a value fits them
 text_types   the types that JSON holds as text, such as times and decimals
 registered   the values of a schema in the registry as columns, with `schema_types` and `avro_rows`
+stacking     frames of different types as one
 writing      a frame as records
 json_values  rows as JSON
 sources      frames of pandas and Arrow as those of Polars

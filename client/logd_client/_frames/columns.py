@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 import polars as pl
@@ -59,9 +58,12 @@ def converted(values: pl.Expr, dtype: Any, convert: Convert) -> pl.Expr | None:
     return convert(values, dtype)
 
 
-def first_flagged(column: pl.Series, flag: Convert) -> int | None:
-    """The first row in which `flag` is true of a value at any depth."""
-    flags = _flagged(pl.first(), column.dtype, flag)
+def first_flagged(column: pl.Series, flag: Convert, dtype: Any = None) -> int | None:
+    """The first row in which `flag` is true of a value at any depth.
+
+    `flag` gets its types from `dtype`, if that is given. It is nested as the column is.
+    """
+    flags = _flagged(pl.first(), column.dtype if dtype is None else dtype, flag)
     rows = [] if flags is None else evaluated(column, flags.arg_true())[:1].to_list()
     return rows[0] if rows else None
 
@@ -121,21 +123,3 @@ def first_failing(rows: int, attempt: Callable[[int], object], errors: Any = POL
         return False
 
     return bisect_left(range(rows - 1), True, key=fails)
-
-
-def by_group(
-    values: Sequence[bytes], kinds: Iterable[object], parse: Callable[[list[bytes]], pl.DataFrame]
-) -> pl.DataFrame:
-    """The rows of `values` in their order, where `parse` takes those of one kind at a time."""
-    groups: dict[object, list[int]] = defaultdict(list)
-    for row, kind in enumerate(kinds):
-        groups[kind].append(row)
-    frames = []
-    for rows in groups.values():
-        try:
-            frames.append(parse([values[row] for row in rows]))
-        except RowError as error:
-            error.row = rows[error.row]
-            raise
-    order = pl.Series([row for rows in groups.values() for row in rows]).arg_sort()
-    return pl.concat(frames, how="diagonal_relaxed")[order]

@@ -8,18 +8,18 @@ from operator import attrgetter
 from typing import Any, Final
 
 import polars as pl
-from logd_wire.errors import ConfigError, LogdError
+from logd_wire.errors import ConfigError
 
 from logd_client._frames.columns import (
     POLARS_ERRORS,
     RECORD_COLUMNS,
     RowError,
-    by_group,
     first_failing,
     frame_of,
 )
 from logd_client._frames.json_rows import JsonRows
 from logd_client._frames.registered import RegisteredRows, codec_of
+from logd_client._frames.stacking import by_group, stacked
 from logd_client.read_errors import ReadSerializationError, located
 from logd_client.schemas.codec import HEADER_BYTES
 from logd_client.schemas.registry import SchemaRegistry
@@ -65,6 +65,8 @@ class FrameReader:
             if types[name] != RECORD_COLUMNS[name]:
                 raise ConfigError(f"the column {name} is always {RECORD_COLUMNS[name]}")
         self._has_topic = has_topic or "_topic" in types
+        #: The topic of all records, if no column has it.
+        self._topic = ""
         self._registered: dict[bytes, RegisteredRows] = {}
         #: The columns of all chunks so far.
         self._seen: Any = pl.Struct({})
@@ -75,12 +77,22 @@ class FrameReader:
             fields = self.fields(list(map(attrgetter("value"), records)))
             places = self._places(records)
         except RowError as error:
-            raise _refusal(records[error.row], error) from error.__cause__
+            record = records[error.row]
+            refusal = _refusal(record.topic, record.partition, record.offset, error)
+            refusal.record = record
+            raise refusal from error.__cause__
+        self._topic = records[0].topic if records else self._topic
         return frame_of([*(each.alias(_column_of(each.name)) for each in fields), *places])
 
     def joined(self, frames: Sequence[pl.DataFrame]) -> pl.DataFrame:
-        """The results of `frame` as one, with the columns of all."""
-        whole = pl.concat(frames or [self.frame([])], how="diagonal_relaxed", rechunk=False)
+        """The results of `frame` as one, with the columns of all. Raises as `frame` does."""
+        try:
+            whole = stacked(frames or [self.frame([])])
+        except RowError as error:
+            names = [name for name in RECORD_COLUMNS if name in frames[0].columns]
+            at = pl.concat(each.select(names) for each in frames).row(error.row, named=True)
+            topic = at.get("_topic", self._topic)
+            raise _refusal(topic, at["_partition"], at["_offset"], error) from None
         return frame_of(sorted(whole, key=lambda column: not _is_field(column.name)))
 
     def fields(self, values: list[Any]) -> pl.DataFrame:
@@ -190,16 +202,15 @@ def _common(old: Any, new: Any, path: tuple[str, ...]) -> Any:
     )
 
 
-def _refusal(record: Record[Any, Any], cause: RowError) -> LogdError:
+def _refusal(topic: str, partition: int, offset: int, cause: RowError) -> ReadSerializationError:
     error = located(
         ReadSerializationError,
-        f"the record at {record.topic}[{record.partition}], offset {record.offset}, does not fit "
+        f"the record at {topic}[{partition}], offset {offset}, does not fit "
         f"the frame: {cause.problem}",
-        topic=record.topic,
-        partition=record.partition,
-        offset=record.offset,
+        topic=topic,
+        partition=partition,
+        offset=offset,
         hint=cause.hint,
     )
     assert isinstance(error, ReadSerializationError)
-    error.record = record
     return error

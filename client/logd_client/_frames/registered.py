@@ -10,9 +10,10 @@ import polars as pl
 from logd_wire.errors import SerializationError
 
 from logd_client._frames.avro_rows import AvroRows
-from logd_client._frames.columns import RowError, by_group
+from logd_client._frames.columns import RowError
 from logd_client._frames.json_rows import JsonRows
 from logd_client._frames.schema_types import avro_fields, json_fields, protobuf_fields
+from logd_client._frames.stacking import by_group
 from logd_client.schemas.codec import HEADER_BYTES, Codec, schema_id
 from logd_client.schemas.registry import SchemaRegistry
 from logd_client.schemas.values import SchemaNotFoundError

@@ -7,7 +7,8 @@ from decimal import Decimal
 
 import polars as pl
 import pytest
-from logd_client import Consumer, Producer, SerializationError
+from logd_client import Consumer, Producer, Record, SerializationError
+from logd_client._frames.reading import FrameReader
 from logd_client._frames.registered import RegisteredRows
 from logd_client.schemas import (
     AvroSerializer,
@@ -106,6 +107,41 @@ def test_a_changed_type_raises_unless_the_schema_overrides_it(node, registry, to
     with pytest.raises(SerializationError, match=r"offset 2.*'a' is String here, and Int32"):
         stored(node, topic, [old({"a": 1}), old({"a": 2}), new({"a": "x"})])
     assert stored(node, topic, [], {"a": pl.String})["a"].to_list() == ["1", "2", "x"]
+
+
+NESTINGS = {
+    "plain": (lambda kind: kind, lambda value: value),
+    "array": (lambda kind: {"type": "array", "items": kind}, lambda value: [value]),
+    "map": (lambda kind: {"type": "map", "values": kind}, lambda value: {"k": value}),
+    "record": (
+        lambda kind: (
+            LINE | {"fields": [{"name": "id", "type": "long"}, {"name": "n", "type": kind}]}
+        ),
+        lambda value: {"id": 2**63 - 1, "n": value},
+    ),
+}
+
+
+@pytest.mark.parametrize("nesting", NESTINGS)
+@pytest.mark.parametrize("chunk", [1, 9], ids=["next chunk", "same chunk"])
+def test_a_long_that_another_version_would_round_is_named(registry, topic, nesting, chunk):
+    kind, nested = NESTINGS[nesting]
+    versions = {
+        int: avro(registry, f"{topic}1", a=kind("long")),
+        float: avro(registry, f"{topic}2", a=kind("double")),
+    }
+
+    def read(*numbers):
+        values = [versions[type(each)]({"a": nested(each)}) for each in numbers]
+        records = [Record("t", 3, 100 + at, None, it, (), 7) for at, it in enumerate(values)]
+        reader, starts = FrameReader(None, registry), range(0, len(records), chunk)
+        return reader.joined([reader.frame(records[at : at + chunk]) for at in starts])
+
+    assert read(1, 0.5, 2**60)["a"].to_list() == [nested(each) for each in (1.0, 0.5, 2.0**60)]
+    for numbers in [(1, 0.5, 2**53 + 1, 2), (1, 2, 2**63 - 1, 0.5)]:
+        with pytest.raises(SerializationError, match=r"t\[3\], offset 102.*'a'.*rounded") as caught:
+            read(*numbers)
+        assert (caught.value.partition, caught.value.offset) == (3, 102)
 
 
 @pytest.mark.parametrize(
