@@ -6,7 +6,9 @@ import sys
 import pytest
 
 PROGRAM = """
-import asyncio, importlib, multiprocessing, os, pkgutil, select, signal, subprocess, sys, uvicorn
+import asyncio, importlib, multiprocessing, os, pkgutil, select, signal, subprocess, sys
+# These have their own code for Windows, which they choose by `os.name`.
+import polars, pyarrow.parquet, uvicorn
 
 for module, names in {
     os: "fork register_at_fork uname pread tcgetpgrp geteuid killpg sysconf O_NOFOLLOW O_DIRECTORY",
