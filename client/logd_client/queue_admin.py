@@ -21,7 +21,7 @@ from logd_client._engine.jobs.queue_keys import busiest_keys_of
 from logd_client._engine.jobs.queue_workers import workers_of
 from logd_client._jobs.failures import Discarding, Grouping, discard_all
 from logd_client._jobs.listing import Listing, Retrying, failure_mark, one_page
-from logd_client._jobs.options import rescheduling, text_of
+from logd_client._jobs.options import encoded_text, rescheduling
 from logd_client._runtime import Lifecycle
 from logd_client._user_functions import check_function, check_result, is_coroutine_function
 from logd_client.event_stream import EventStream
@@ -235,7 +235,7 @@ class QueueAdmin:
 
     def unschedule(self, name: str) -> bool:
         """Remove a schedule; False if there is none of this name. The jobs it has added stay."""
-        raw = text_of("the name of a schedule", name)
+        raw = encoded_text("the name of a schedule", name)
         calls = self._calls()
         return self._life.run(calls.unschedule(raw), "unschedule")
 

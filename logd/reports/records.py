@@ -39,7 +39,7 @@ def envelope(record: Any, *, with_value: bool = True) -> dict[str, Any]:
 
 def has_binary_header(headers: Iterable[tuple[str, bytes | None]]) -> bool:
     """Whether a value is not UTF-8."""
-    return any(text_of(value) is None for _, value in headers if value is not None)
+    return any(text_if_utf8(value) is None for _, value in headers if value is not None)
 
 
 def readable(value: bytes) -> str:
@@ -52,12 +52,12 @@ def _header(name: str, value: bytes | None) -> tuple[str, str | None]:
 
 
 def _put_bytes(document: dict[str, Any], name: str, value: bytes | None) -> None:
-    document[name] = None if value is None else text_of(value)
+    document[name] = None if value is None else text_if_utf8(value)
     if value is not None and document[name] is None:
         document[f"{name}_base64"] = base64_of(value)
 
 
-def text_of(value: bytes) -> str | None:
+def text_if_utf8(value: bytes) -> str | None:
     """None: it is not UTF-8."""
     try:
         return value.decode()

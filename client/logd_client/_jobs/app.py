@@ -18,7 +18,7 @@ from logd_client._jobs import own_loop
 from logd_client._jobs.connection import AppConnection
 from logd_client._jobs.hooks import Hooks, checked
 from logd_client._jobs.missing_calls import explains_missing
-from logd_client._jobs.options import QueueOptions, declaration_of, text_of
+from logd_client._jobs.options import QueueOptions, declaration_of, encoded_text
 from logd_client._jobs.process_pool import NO_OPTIONS, ProcessOptions, size_of
 from logd_client._jobs.queue import BaseQueue, Q
 from logd_client._jobs.runner import Runner
@@ -73,7 +73,7 @@ class BaseApp(Generic[Q]):
             "delivery_timeout_ms": delivery_timeout_ms,
             "request_timeout_ms": request_timeout_ms,
         }
-        self._name = "" if name is None else text_of("the name of an app", name).decode()
+        self._name = "" if name is None else encoded_text("the name of an app", name).decode()
         #: Whether the names of its tasks are paths, which no other app has.
         self._has_paths = False
         self._connection = AppConnection(self._environment, {**options, **security})

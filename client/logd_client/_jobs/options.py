@@ -109,7 +109,7 @@ def given(options: Mapping[str, Any], kind: type, what: str) -> dict[str, Any]:
     return {name: value for name, value in options.items() if value is not None}
 
 
-def text_of(what: str, value: object) -> bytes:
+def encoded_text(what: str, value: object) -> bytes:
     """A name or an id in UTF-8. Raises ConfigError."""
     data = value.encode(errors="replace") if isinstance(value, str) else b""
     if not 0 < len(data) <= job_format.ID_BYTES_MAX or data.decode() != value:
@@ -118,7 +118,7 @@ def text_of(what: str, value: object) -> bytes:
 
 
 def declaration_of(name: str, options: Mapping[str, Any]) -> Declaration:
-    text_of("the name of a queue", name)
+    encoded_text("the name of a queue", name)
     chosen = given(options, QueueOptions, "queue")
     partitions = integer("partitions", chosen.pop("partitions", 1), 1, COUNT_MAX)
     if not isinstance(breaker := chosen.pop("breaker", None), Breaker | None):
@@ -152,7 +152,7 @@ def checked_backoff(value: object) -> Backoff:
 
 
 _HEADERS: Final[dict[str, tuple[str, Callable[[Any], bytes]]]] = {
-    "id": (job_headers.ID, lambda value: text_of("id", value)),
+    "id": (job_headers.ID, lambda value: encoded_text("id", value)),
     "delay": (job_headers.DELAY, lambda value: b"%d" % duration_ms("delay", value)),
     "ttl": (job_headers.TTL, lambda value: b"%d" % duration_ms("ttl", value)),
     "priority": (
@@ -222,7 +222,7 @@ def envelope_of(
     deduplication = deduplication_of(chosen.pop("deduplication", None))
     if isinstance(due := chosen.get("delay"), datetime):
         chosen["delay"] = delay_ms_of(due, wall_ms) / 1000
-    headers = [(job_headers.NAME, text_of("the name of a task", name))]
+    headers = [(job_headers.NAME, encoded_text("the name of a task", name))]
     for option, value in chosen.items():
         header, encode = _HEADERS[option]
         headers.append((header, encode(value)))

@@ -38,8 +38,8 @@ from logd_client._jobs.options import (
     COUNT_MAX,
     JobOptions,
     checked_backoff,
+    encoded_text,
     envelope_of,
-    text_of,
 )
 from logd_client._jobs.schedules import (
     declared_in_code,
@@ -144,7 +144,7 @@ class BaseQueue:
         if "attempts" in chosen:
             policy = policy._replace(attempts=integer("attempts", chosen["attempts"], 1, COUNT_MAX))
         name = getattr(function, "__name__", "") if name is None else name
-        key = text_of("the name of a task", name)
+        key = encoded_text("the name of a task", name)
         earlier = self._handlers.by_name.get(key)
         if earlier and not _redefines(function, earlier.function):
             raise ConfigError(

@@ -20,7 +20,7 @@ from logd_client._engine.jobs.envelope import Envelope, NewJob
 from logd_client._engine.jobs.queue_admin import QueueCalls
 from logd_client._engine.jobs.queue_setup import Declaration
 from logd_client._jobs.cron_lines import read_cron
-from logd_client._jobs.options import COUNT_MAX, TaskOptions, given, text_of
+from logd_client._jobs.options import COUNT_MAX, TaskOptions, encoded_text, given
 from logd_client.queue_values import JobNotFoundError
 
 _EVERY_MS_MIN: Final = 1_000
@@ -100,7 +100,7 @@ def schedule_of(name: str, job: NewJob, timing: Mapping[str, Any]) -> NewJob:
     """The record of a schedule that adds copies of `job`. Raises ConfigError."""
     envelope, value = job
     _check_job(envelope)
-    raw = text_of("the name of a schedule", name)
+    raw = encoded_text("the name of a schedule", name)
     if len(raw) > job_format.SCHEDULE_NAME_BYTES_MAX:
         raise ConfigError(
             f"the name of a schedule has {len(raw)} bytes",
@@ -114,7 +114,7 @@ def schedule_of(name: str, job: NewJob, timing: Mapping[str, Any]) -> NewJob:
 
 async def job_of_schedule(calls: QueueCalls, queue: Declaration, name: str) -> NewJob:
     """The job of a tick, without the tick's id and time. Raises JobNotFoundError."""
-    raw = text_of("the name of a schedule", name)
+    raw = encoded_text("the name of a schedule", name)
     pages = await calls.everywhere(lambda part: calls.jobs(part, state="scheduled", id=raw))
     for stored, record in ((job, job.record) for jobs, _ in pages for job in jobs if job.record):
         kept = [header for header in record.headers if header[0] not in _NOT_IN_JOBS]
@@ -191,7 +191,7 @@ def _with_phase_ms(options: Mapping[str, Any]) -> Mapping[str, Any]:
 def _header(name: str, value: Any) -> bytes:
     match name:
         case "cron":
-            return text_of("cron", value)
+            return encoded_text("cron", value)
         case "phase":
             return b"%d" % value
         case "tz":

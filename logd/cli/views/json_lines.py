@@ -14,7 +14,7 @@ from typing import Any, Final
 import orjson
 
 from logd.cli.input.template import Headers, filled, sizes
-from logd.reports.records import base64_of, has_binary_header, readable, text_of
+from logd.reports.records import base64_of, has_binary_header, readable, text_if_utf8
 
 _START: Final = (
     b'{"topic": %b, "partition": %d, "offset": %d, "tstype": %b, "ts": %d, "headers": [%b], '
@@ -64,7 +64,7 @@ def _texts(name: bytes, column: list[bytes | None]) -> list[bytes]:
     try:
         return _strings(column, bytes.decode)
     except orjson.JSONEncodeError:
-        texts = _strings(column, text_of)
+        texts = _strings(column, text_if_utf8)
         return [
             b'null, "%b_base64": "%b"' % (name, b2a_base64(data, newline=False))
             if data and text == b"null"
