@@ -55,7 +55,10 @@ def _ready(column: pl.Series) -> pl.Series:
 
 
 def _writable(values: pl.Expr, dtype: Any) -> pl.Expr | None:
-    if dtype == pl.Datetime and dtype.time_zone not in (None, "UTC"):
+    if dtype == pl.Datetime and dtype.time_zone is None:
+        # Polars would write a space for the T, which Java's parser of ISO 8601 refuses.
+        return values.dt.to_string("%Y-%m-%dT%H:%M:%S%.f")
+    if dtype == pl.Datetime and dtype.time_zone != "UTC":
         # An offset is written in whole minutes, which old ones are not.
         return values.dt.convert_time_zone("UTC")
     return values.bin.encode("base64") if dtype == pl.Binary else None
@@ -64,7 +67,7 @@ def _writable(values: pl.Expr, dtype: Any) -> pl.Expr | None:
 def _written_type(dtype: Any) -> Any:
     if dtype == pl.Datetime and dtype.time_zone:
         return pl.Datetime(dtype.time_unit, "UTC")
-    return pl.String if dtype == pl.Binary else dtype
+    return pl.String if dtype in (pl.Binary, pl.Datetime) else dtype
 
 
 def _is_unwritable(values: pl.Expr, dtype: Any) -> pl.Expr | None:

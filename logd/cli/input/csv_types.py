@@ -259,5 +259,15 @@ def _are_inexact(cells: pl.Series, kind: _Kind) -> pl.Series | None:
     digits = _digits(pl.col("cell"), "," if kind is _Kind.COMMA else ".")
     both = cells.to_frame().select(digits, again=digits.cast(pl.Float64).cast(pl.String))
     rows = (is_long & (both["cell"] != both["again"])).arg_true()
-    inexact = [Decimal(given) != Decimal(again) for given, again in both[rows].iter_rows()]
+    inexact = [not _is_kept(given, again) for given, again in both[rows].iter_rows()]
     return pl.repeat(False, len(cells), eager=True).scatter(rows, inexact) if inexact else None
+
+
+def _is_kept(given: str, shortest: str) -> bool:
+    """Whether a number survives as the float that is written as `shortest`."""
+    number = Decimal(given)
+    if number == Decimal(shortest):
+        return True
+    # %.17g and NumPy print more digits of a float than it needs. An integer needs all of its own.
+    places = len(number.as_tuple().digits) - 1
+    return not given.lstrip("-").isdigit() and number == Decimal(f"{float(shortest):.{places}e}")

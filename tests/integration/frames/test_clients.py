@@ -87,7 +87,7 @@ def test_the_empty_cells_of_pandas_arrive_as_null(node, topic):
     text = "id,note,shipped\n1,urgent,2026-03-01\n2,,\n"
     send(node, topic, pd.read_csv(io.StringIO(text), parse_dates=["shipped"]))
     assert read(node, topic).sort("id").select("note", "shipped").rows() == [
-        ("urgent", "2026-03-01 00:00:00"),
+        ("urgent", "2026-03-01T00:00:00"),
         (None, None),
     ]
 
