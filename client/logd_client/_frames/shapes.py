@@ -375,7 +375,7 @@ _GUESSES: Final[dict[type, type[Shape]]] = {
 
 def declared(dtype: Any) -> Shape:
     """The shape of a given type. Null leaves it to the guess. Raises TypeError."""
-    dtype = dtype() if isinstance(dtype, type) else dtype
+    dtype = dtype() if isinstance(dtype, type) and issubclass(dtype, pl.DataType) else dtype
     if not isinstance(dtype, pl.DataType):
         raise TypeError(f"{dtype!r} is no type of Polars")
     if isinstance(dtype, pl.Struct):

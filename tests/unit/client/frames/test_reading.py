@@ -190,3 +190,9 @@ def test_python_parses_only_a_few_ordinary_values():
     values = [(value % (number, 2**60 + number)).encode() for number in range(3000)]
     assert len(CountingRows({}).frame(values)) == 3000
     assert 0 < len(parsed) < MANY
+
+
+@pytest.mark.parametrize("given", [int, datetime])
+def test_a_type_of_python_is_named_in_its_refusal(given):
+    with pytest.raises(ConfigError, match=f"{given.__name__}'> is no type of Polars"):
+        FrameReader({"a": given})
