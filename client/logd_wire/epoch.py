@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from typing import Final
 
 from logd_wire.errors import ConfigError
+
+#: As seconds, the years 2001 to 2286; as milliseconds, January to April 1970.
+LIKELY_SECONDS: Final = range(10**9, 10**10)
 
 
 def epoch_ms(when: datetime) -> int:

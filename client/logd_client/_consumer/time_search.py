@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple, get_args
 
 from logd_wire.batch import INT64_MAX, INT64_MIN
+from logd_wire.epoch import LIKELY_SECONDS
 from logd_wire.errors import ConfigError
 from logd_wire.time_range import TimeRange
 
@@ -21,14 +22,12 @@ Order = Literal["offset", "time"]
 
 #: A node may read megabytes for each partition, and must answer within the request's timeout.
 _PARTITIONS_PER_CALL: Final = 8
-#: As seconds, the years 2001 to 2286; as milliseconds, January to April 1970.
-_LIKELY_SECONDS: Final = range(10**9, 10**10)
 
 
 def sought_ms(when: Time) -> int:
     """`time_to_ms`, with a warning for what looks like seconds. A program may mean such a time."""
     milliseconds = time_to_ms(when)
-    if milliseconds == when and milliseconds in _LIKELY_SECONDS:
+    if milliseconds == when and milliseconds in LIKELY_SECONDS:
         warn_once(
             logger,
             f"the time {when} looks like seconds, but a number means milliseconds, so it lies in "

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
 from typing import Any, Final
 
 import polars as pl
@@ -20,17 +21,32 @@ def as_polars(frame: Any) -> pl.DataFrame:
         return frame
     pandas, arrow = sys.modules.get("pandas"), sys.modules.get("pyarrow")
     if pandas is not None and isinstance(frame, pandas.DataFrame):
-        named = [name for name in frame.index.names if name is not None and name not in frame]
-        columns = [(name, frame.index.get_level_values(name)) for name in named]
-        return _joined(
-            [_of_pandas(pandas, str(name), it) for name, it in [*columns, *frame.items()]]
-        )
+        columns = [*_index_columns(pandas, frame), *frame.items()]
+        return _joined([_of_pandas(pandas, str(name), it) for name, it in columns])
+    if arrow is not None and isinstance(frame, arrow.RecordBatchReader):
+        frame = frame.read_all()
     if arrow is not None and isinstance(frame, arrow.Table | arrow.RecordBatch):
         return _joined(list(map(_of_arrow, frame.column_names, frame.columns)))
     raise ConfigError(
         f"send_dataframe takes a frame of Polars, pandas or Arrow, not a {type(frame).__name__}",
         hint="collect() a LazyFrame first; send_many takes a list of values",
     )
+
+
+def _index_columns(pandas: Any, frame: Any) -> Iterator[tuple[Any, Any]]:
+    """The levels of the index that have data of their own, named as `reset_index` does."""
+    for at, name in enumerate(frame.index.names):
+        level = frame.index.get_level_values(at)
+        if name is None:
+            # Integers without a name are row numbers, also after a filter or a sort.
+            if len(level) and level.inferred_type != "integer":
+                is_alone = frame.index.nlevels == 1 and "index" not in frame
+                yield "index" if is_alone else f"level_{at}", level
+        elif name not in frame:
+            yield name, level
+        elif not pandas.Series(level, frame.index).equals(frame[name]):
+            problem = "the index has the same name, and other values"
+            raise _refusal(str(name), problem, "rename one of them, or drop the index")
 
 
 def _joined(columns: list[pl.Series]) -> pl.DataFrame:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from uuid import UUID
 
 import polars as pl
+from logd_wire.epoch import LIKELY_SECONDS
 from logd_wire.errors import ConfigError, LogdError, RecordTooLargeError, SerializationError
 from logd_wire.limits import KEY_BYTES_MAX
 
@@ -154,6 +155,9 @@ def _times(column: pl.Series) -> pl.Series:
         times = column.dt.epoch("ms")
     elif dtype.is_integer():
         times = column.cast(pl.Int64, strict=False)
+        are_seconds = times.is_between(LIKELY_SECONDS[0], LIKELY_SECONDS[-1])
+        problem = "the timestamp looks like seconds, but a number means milliseconds"
+        _refuse(column, are_seconds, problem, "multiply it by 1000, or convert it to a time")
     else:
         times = _cells(column, _time_ms, pl.Int64)
     _refuse(column, column.is_null(), "the timestamp is missing", "fill it in, or drop the row")

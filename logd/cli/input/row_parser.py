@@ -128,4 +128,4 @@ def _times(column: pl.Series, numbers: Sequence[int]) -> pl.Series:
     except ValueError as error:
         problem = InvalidRecordError(f"column {column.name!r}: {error}", hint="no row was sent")
         raise BadLine(numbers[len(times)], problem) from None
-    return pl.Series(times, dtype=pl.Int64)
+    return pl.Series(times, dtype=pl.Int64).cast(pl.Datetime("ms", "UTC"))

@@ -146,15 +146,47 @@ def test_the_mixed_objects_of_pandas_are_not_made_alike():
     assert [each["a"] for each in rows(frame)] == ["2027-01-01", "2027-01-01T05:00:00", 7]
 
 
-def test_only_a_named_index_is_a_field():
-    frame = pd.DataFrame({"a": [1], 2: ["x"]})
-    assert rows(frame) == rows(frame.set_index("a")) == [{"a": 1, "2": "x"}]
+def test_a_named_index_is_a_field_and_row_numbers_are_none():
+    frame = pd.DataFrame({"a": [1], 2: ["x"]}, index=[7])
+    for each in (frame, frame.set_index("a"), frame.set_index("a", drop=False)):
+        assert rows(each) == [{"a": 1, "2": "x"}]
+
+
+@pytest.mark.parametrize(
+    ("index", "column", "fields"),
+    [
+        (
+            pd.date_range("2027-01-01", periods=1, tz="UTC"),
+            "a",
+            {"index": "2027-01-01T00:00:00+00:00"},
+        ),
+        (["mean"], "index", {"level_0": "mean"}),
+        (
+            pd.MultiIndex.from_tuples([("x", 7, "y")], names=["b", None, None]),
+            "a",
+            {"b": "x", "level_2": "y"},
+        ),
+    ],
+)
+def test_the_labels_of_an_index_without_a_name_are_kept(index, column, fields):
+    assert rows(pd.DataFrame({column: [1]}, index=index)) == [{**fields, column: 1}]
+
+
+def test_an_index_is_not_lost_to_a_column_of_its_name():
+    counts = pd.DataFrame({"a": ["x", "x"]}).groupby("a").agg({"a": "count"})
+    with pytest.raises(SerializationError, match=r"'a'.*the index has the same name"):
+        sent(counts)
+
+
+def test_a_time_without_a_zone_is_iso_8601():
+    at, text = datetime(2027, 1, 1, 5, 0, 0, 1000), "2027-01-01T05:00:00.001"
+    assert rows(pl.DataFrame({"a": [at], "b": [[at]]})) == [{"a": text, "b": [text]}]
 
 
 def test_arrow_keeps_its_values():
     table = pa.table({"a": [Decimal("1" * 45), None], "b": pa.array([bytes(16), None], pa.uuid())})
     expected = [{"a": "1" * 45, "b": str(uuid.UUID(int=0))}, {"a": None, "b": None}]
-    assert rows(table) == rows(table.to_batches()[0]) == expected
+    assert rows(table) == rows(table.to_batches()[0]) == rows(table.to_reader()) == expected
 
 
 def test_the_columns_of_a_read_are_no_fields():
@@ -196,6 +228,7 @@ def test_a_timestamp_is_cut_and_a_naive_one_is_local():
         (pl.DataFrame({"a": [1, None]}), {"timestamp": "a"}),
         (pl.DataFrame({"a": [1, -5]}), {"timestamp": "a"}),
         (pl.DataFrame({"a": [1, 1_800_000_000_000_000]}), {"timestamp": "a"}),
+        (pl.DataFrame({"a": [1, 1_800_000_000]}), {"timestamp": "a"}),
         (pd.DataFrame({"a": [1, "today"]}), {"timestamp": "a"}),
         (pl.DataFrame({"a": [1000, 1001]}).cast(pl.Datetime("ns")), {"value_serializer": str}),
     ],
