@@ -75,8 +75,8 @@ def failure_of(queue: str, job_id: str, job: EndedJob) -> JobFailedError:
     else:
         what = "is gone"
         hint = (
-            "it was discarded, or ended too long ago: see keep_done. If a restore or a recovery "
-            "has lost it, send it again"
+            "it was discarded, purged or replaced by a duplicate, or it ended too long ago: see "
+            "keep_done. If a restore or a recovery has lost it, send it again"
         )
     error = JobFailedError(
         printable(f"job {job_id} of queue {queue!r} {what}"), hint=printable(hint)

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from logd_proto.v1 import common_pb2, queue_pb2
-from logd_wire.errors import ShuttingDownError
+from logd_wire.errors import InvalidRequestError, ShuttingDownError
 
 from logd.model.work import JobNote, JobProgress
 from logd.node.caller import Caller
@@ -159,12 +159,14 @@ class QueueHandlers:
     async def ended(
         self, request: queue_pb2.AwaitRequest, caller: Caller
     ) -> queue_pb2.AwaitResponse:
+        where = caller, request.queue, request.partition
         if request.moved:
-            where = caller, request.queue, request.partition
+            if request.topic_id:
+                raise InvalidRequestError("topic_id has no effect with moved", hint="leave it out")
             dropped = await self._queues.moved(*where, request.offsets[:], request.max_wait_ms)
             return queue_pb2.AwaitResponse(dropped=dropped)
         jobs = await self._queues.ended(
-            caller, request.queue, request.partition, request.offsets[:], request.max_wait_ms
+            *where, request.offsets[:], request.max_wait_ms, topic_id=request.topic_id
         )
         return queue_pb2.AwaitResponse(jobs=await self._described(jobs))
 

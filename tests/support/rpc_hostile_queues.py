@@ -53,6 +53,7 @@ def _faults():
     yield "Change", {"action": "discard", "offsets": range(5_001)}
     for offsets in ([-1], range(1_001)):
         yield "Await", {"offsets": offsets}
+    yield "Await", {"topic_id": b"other", "moved": True}
     for wait_ms in (-1, 30_001):
         yield "Await", {"offsets": [0], "max_wait_ms": wait_ms}
         yield "Events", {"max_wait_ms": wait_ms}

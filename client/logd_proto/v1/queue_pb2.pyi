@@ -504,18 +504,20 @@ class ChangeQueueResponse(_message.Message):
     def __init__(self, count: _Optional[int] = ..., cursor: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AwaitRequest(_message.Message):
-    __slots__ = ("queue", "partition", "offsets", "max_wait_ms", "moved")
+    __slots__ = ("queue", "partition", "offsets", "max_wait_ms", "topic_id", "moved")
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
     MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     MOVED_FIELD_NUMBER: _ClassVar[int]
     queue: str
     partition: int
     offsets: _containers.RepeatedScalarFieldContainer[int]
     max_wait_ms: int
+    topic_id: bytes
     moved: bool
-    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., max_wait_ms: _Optional[int] = ..., moved: bool = ...) -> None: ...
+    def __init__(self, queue: _Optional[str] = ..., partition: _Optional[int] = ..., offsets: _Optional[_Iterable[int]] = ..., max_wait_ms: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., moved: bool = ...) -> None: ...
 
 class AwaitResponse(_message.Message):
     __slots__ = ("jobs", "dropped")

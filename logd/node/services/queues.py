@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from logd_wire.errors import InvalidRequestError
+from logd_wire.errors import InvalidRequestError, UnknownTopicError
 from logd_wire.limits import LISTED_KEYS_MAX
 from logd_wire.words import counted
 
@@ -284,10 +284,19 @@ class QueueService:
         return await inspection.job(id_or_offset, traced=history, until_end=until_end, lines=lines)
 
     async def ended(
-        self, caller: Caller, name: str, partition: int, offsets: Sequence[int], wait_ms: int
+        self,
+        caller: Caller,
+        name: str,
+        partition: int,
+        offsets: Sequence[int],
+        wait_ms: int,
+        *,
+        topic_id: bytes = b"",
     ) -> list[JobDescription]:
-        """Wait until one of the jobs has ended."""
+        """Wait until one of the jobs has ended. `topic_id`: the topic of the offsets, if known."""
         rights = self._broker.image.access
+        if topic_id and self._access.topic(caller, Operation.READ, name).topic_id != topic_id:
+            raise UnknownTopicError(f"the name {name} belongs to another queue than these jobs")
         inspection = await self._inspect(caller, Operation.READ, name, partition)
         check_count("offsets", len(offsets), AWAITED_JOBS_MAX)
         check_range("offset", min(offsets, default=0), 0, INT64_MAX)

@@ -8,7 +8,7 @@ from itertools import islice
 
 import pytest
 from logd_client import JobFailedError, JobNotFoundError
-from logd_wire.errors import LogdError
+from logd_wire.errors import LogdError, UnknownTopicError
 
 from logd.backups import job_ids
 from logd.backups.choosing import Choice
@@ -153,7 +153,7 @@ def test_a_worker_goes_on_after_the_restore_of_its_queue(backups):
             await until(lambda: 2 in begun)
             may_end.set()
             assert await later.result() == 2
-            with pytest.raises(JobFailedError, match="send it again"):
+            with pytest.raises(UnknownTopicError, match="if it is restored"):
                 await lost.result()
 
     run(scenario)

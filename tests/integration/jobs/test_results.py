@@ -132,6 +132,20 @@ async def test_a_wait_ends_at_once_with_its_job(cluster, how):
     assert open_questions(cluster) == 0
 
 
+@pytest.mark.parametrize("timeout", [0, 5])
+@in_memory
+async def test_a_new_queue_of_the_same_name_gives_no_result_for_an_old_job(cluster, timeout):
+    _, old_echo = echo_of(cluster)
+    old = await old_echo.send("old")
+    await cluster.admin().delete_topic("q")
+    app, echo = echo_of(cluster)
+    async with cluster.worker(app):
+        new = await echo.send("new")
+        assert (new.offset, await new.result()) == (old.offset, "new")
+    with pytest.raises(UnknownTopicError, match="was deleted"):
+        await old.result(timeout)
+
+
 @pytest.mark.parametrize("fault", ["crash", "stop", "isolate"])
 @in_memory(nodes=3)
 async def test_a_wait_follows_the_next_leader(cluster, fault):

@@ -177,19 +177,14 @@ class JobResults:
     ) -> list[queue_pb2.JobDescription] | None:
         """None: the leader has not answered, and was looked up again."""
         cluster, name = self._cluster, self._queue
-        state = cluster.metadata.topic(name)
-        leader = cluster.metadata.leader(name, self._partition)
-        if cluster.is_missing(name) or (leader is not None and leader.topic_id != self._topic_id):
-            raise UnknownTopicError(
-                f"queue {name!r} was deleted, with its jobs",
-                hint="if it is restored, look the job up by its id with `queue.get`",
-                retriable=False,
-            )
-        if state is not None and state.error is not None and is_refusal(state.error):
-            raise state.error
-        if leader is not None:
+        self._check_queue()
+        if (leader := cluster.metadata.leader(name, self._partition)) is not None:
             request = queue_pb2.AwaitRequest(
-                queue=name, partition=self._partition, offsets=offsets, max_wait_ms=wait_ms
+                queue=name,
+                topic_id=self._topic_id,
+                partition=self._partition,
+                offsets=offsets,
+                max_wait_ms=wait_ms,
             )
             connection = cluster.connection(leader.address)
             try:
@@ -203,7 +198,22 @@ class JobResults:
         except LogdError as error:
             if error.code is ErrorCode.CLUSTER_ID_MISMATCH:
                 raise
+        self._check_queue()
         return None
+
+    def _check_queue(self) -> None:
+        """Raises if the latest metadata shows that the queue is deleted or refused."""
+        cluster, name = self._cluster, self._queue
+        state = cluster.metadata.topic(name)
+        leader = cluster.metadata.leader(name, self._partition)
+        if cluster.is_missing(name) or (leader is not None and leader.topic_id != self._topic_id):
+            raise UnknownTopicError(
+                f"queue {name!r} was deleted, with its jobs",
+                hint="if it is restored, look the job up by its id with `queue.get`",
+                retriable=False,
+            )
+        if state is not None and state.error is not None and is_refusal(state.error):
+            raise state.error
 
     def _fail(self, offsets: list[int], error: LogdError) -> None:
         for offset in offsets:
