@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { createRequire } from "node:module";
 import { type TestContext, test } from "node:test";
 import { Job } from "bullmq";
@@ -71,4 +72,29 @@ test("waitUntilFinished tells the end of a job whose event has passed", async (t
   );
   const results = (await Promise.allSettled(byPlace)).filter((it) => it.status === "fulfilled");
   assert.deepEqual(results, [{ status: "fulfilled", value: 1 }]);
+});
+
+test("waitUntilFinished gets the end of a removed job whose event is on its way", async (t) => {
+  const { queue, worker, events } = scene(t);
+  // The listener's pages are held back until somebody else looks at the events.
+  let release = () => {};
+  let held = Promise.resolve();
+  const { call } = Channel.prototype;
+  t.mock.method(Channel.prototype, "call", function (this: unknown, ...given: unknown[]) {
+    const made = call.apply(this, given);
+    if (given[0] !== "Queue.Events") return made;
+    const isPoll = (given[1] as { maxWaitMs: number }).maxWaitMs > 0;
+    return { ...made, result: made.result.finally(() => (isPoll ? held : release())) };
+  });
+  const listener = await events();
+  const running = worker(async ({ data }) => data.n);
+  for (const n of numbers(3)) {
+    held = new Promise((resolve) => {
+      release = resolve;
+    });
+    const completed = once(running, "completed");
+    const job = await queue.add("job", { n }, { jobId: "reused", removeOnComplete: true });
+    await completed;
+    assert.equal(await job.waitUntilFinished(listener).finally(release), n);
+  }
 });

@@ -31,6 +31,7 @@ export class LogdBackend extends SchedulingBackend implements IQueueBackend {
 
   protected override async stop(): Promise<void> {
     this.events?.close();
+    if (this.events) this.queue.readers.delete(this.events);
     if (this.leases) await this.stopWork(this.leases);
   }
 

@@ -60,8 +60,12 @@ export class ReadingBackend extends BaseBackend {
   async isFinished(jobId: string, returnValue?: boolean): Promise<number | [number, string]> {
     const job = (await this.queue.look(`${jobId}`)) ?? (await this.find(jobId));
     let answer: [number, string] = [0, ""];
-    if (!job || job.state === "gone")
+    if (!job || job.state === "gone") {
+      // The end of a job that is removed with it may be on its way. It belongs to this caller, and
+      // not to the next one who uses the id. A reader reports its errors itself.
+      await Promise.allSettled([...this.queue.readers].map((it) => it.catchUpWith(`${jobId}`)));
       answer = [-1, missingJob(this.toKey(jobId), "isFinished").message];
+    }
     if (job?.state === "done") answer = [1, job.result.toString() || "null"];
     if (job?.state === "failed") answer = [2, failureOf(job.reason, job.error)];
     return returnValue ? answer : answer[0];
@@ -269,6 +273,7 @@ export class ReadingBackend extends BaseBackend {
   protected async startEvents(): Promise<void> {
     this.events ??= new EventReader(this.topic);
     await this.events.start(this.opts.lastEventId || "$");
+    if (!this.closing) this.queue.readers.add(this.events);
   }
 
   /** The reader keeps its own place, which is at or behind `_id`. */

@@ -3,10 +3,12 @@ import type { Call } from "../cluster/channel";
 import type { Calls, QueueEvent } from "../cluster/messages";
 import type { Leader, Topic } from "../cluster/topic";
 import { Code, closed, hasCode, LogdError } from "../errors";
-import { Signal } from "../timing";
+import { now, Signal, setImmediate } from "../timing";
 import { failureOf, parsed } from "./format";
 
 const POLL_MS = 10_000;
+/** A reader that takes longer to catch up is stopped, or far behind. */
+const CATCH_UP_MS = 2_000;
 const NOW = -1;
 let readers = 0;
 /** BullMQ's words for the states that it names otherwise. */
@@ -30,6 +32,10 @@ function isEnd({ kind }: QueueEvent): boolean {
   return kind === "done" || kind === "failed";
 }
 
+function jobIdOf(event: QueueEvent, partition: number): string {
+  return event.id.toString() || `${partition}-${event.offset}`;
+}
+
 /** Whether these events alone show that a job waits or runs after them. */
 function leavesWork(events: QueueEvent[]): boolean {
   const last = new Map(events.map((event) => [event.offset, event]));
@@ -40,7 +46,7 @@ function leavesWork(events: QueueEvent[]): boolean {
 
 /** BullMQ's events for one of logd's. */
 function translate(event: QueueEvent, partition: number, attemptsMade?: number): Fields[] {
-  const jobId = event.id.toString() || `${partition}-${event.offset}`;
+  const jobId = jobIdOf(event, partition);
   if (event.deduplicationId.length) return translateDeduplication(event, partition, jobId);
   const waits = (prev?: string): Fields =>
     event.delayMs
@@ -165,7 +171,26 @@ export class EventReader {
     if (entries.length) this.entries = [];
     else this.error = undefined;
     if (error && !entries.length) throw error;
+    this.signal.notify();
     return entries;
+  }
+
+  /** Resolves when the listeners have heard of every end that a job of this id has had so far. */
+  async catchUpWith(jobId: string): Promise<void> {
+    const deadlineMs = now() + CATCH_UP_MS;
+    const until = async (holds: () => boolean) =>
+      now() < deadlineMs && this.signal.until(() => this.isClosed || holds(), deadlineMs - now());
+    await this.topic.everywhere(async (at) => {
+      for (;;) {
+        const cursor = this.cursors[at];
+        const { events, atEnd } = await this.ask(at, { cursor, sinceMs: this.sinceMs }, 0);
+        if (atEnd && !events.some((it) => isEnd(it) && jobIdOf(it, at) === jobId)) return;
+        if (!(await until(() => this.cursors[at] !== cursor))) return;
+      }
+    });
+    await until(() => !this.entries.length);
+    // BullMQ emits what it has read in a later microtask.
+    await new Promise((resolve) => setImmediate(resolve));
   }
 
   close(): void {

@@ -8,6 +8,7 @@ import { Code, LogdError, unsupported } from "../errors";
 import { Deferred, setImmediate } from "../timing";
 import type { Leases } from "../work/leases";
 import type { Run } from "../work/session";
+import type { EventReader } from "./events";
 import { placeOf } from "./format";
 import type { Note, Placement } from "./notes";
 import { Permits } from "./terms";
@@ -47,6 +48,8 @@ export class SharedQueue {
   readonly active = new Map<string, Active>();
   /** The fields of BullMQ's meta data that have no setting, such as `version`. */
   readonly meta = new Map<string, string>();
+  /** Those of the open QueueEvents. */
+  readonly readers = new Set<EventReader>();
   private readonly writers: Writer[] = [];
   private discards?: { places: Place[]; done: Deferred<number> };
   private turn = Math.floor(Math.random() * 2 ** 20);
