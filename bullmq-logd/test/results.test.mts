@@ -33,9 +33,10 @@ test("waitUntilFinished needs no lookup, before or after the job's end", async (
     return count() === before;
   });
   const before = count();
-  assert.deepEqual(await Promise.all(numbers(20).map((n) => finish({ n }))), numbers(20));
   assert.equal(await finish({ n: 7 }, { jobId: "mine" }), 7);
   await assert.rejects(finish({ fails: true }), /no good/);
+  // Last, because a slow disk draws it out until the leader expects no more callers.
+  assert.deepEqual(await Promise.all(numbers(20).map((n) => finish({ n }))), numbers(20));
   await assert.rejects(new Job(queue, "job", {}, {}, "0-999").waitUntilFinished(listener), /Miss/);
   assert.equal(count(), before);
 });
