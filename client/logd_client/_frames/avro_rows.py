@@ -34,7 +34,12 @@ class AvroRows:
         header, mark = ({"type": "fixed", "name": name, "size": n} for name, n in sizes.items())
         named = [{"name": f"f{n}", "type": each} for n, each in enumerate([header, *fields, mark])]
         schema = json.dumps({"type": "record", "name": "row", "fields": named}).encode()
-        self._start = b"Obj\1%b%b%b\0%b" % (_long(1), _sized(b"avro.schema"), _sized(schema), _SYNC)
+        self._start = b"Obj\1%b%b%b\0%b" % (
+            long_bytes(1),
+            sized(b"avro.schema"),
+            sized(schema),
+            _SYNC,
+        )
 
     @classmethod
     def of(cls, schema: Any, types: Mapping[str, Any]) -> Self | None:
@@ -47,7 +52,9 @@ class AvroRows:
     def frame(self, values: Sequence[bytes]) -> pl.DataFrame | None:
         """One row for each value; None if one of them is damaged."""
         block = self._mark.join([*values, b""])
-        data = b"".join([self._start, _long(len(values)), _long(len(block)), block, _SYNC])
+        data = b"".join(
+            [self._start, long_bytes(len(values)), long_bytes(len(block)), block, _SYNC]
+        )
         try:
             _, *columns, marks = pl.read_avro(BytesIO(data))
             columns = list(map(_named, columns, self._symbols))
@@ -80,13 +87,18 @@ def _named(column: pl.Series, symbols: list[str]) -> pl.Series:
     return pl.Series(symbols).gather(column.cast(pl.UInt32)) if symbols else column
 
 
-def _long(number: int) -> bytes:
-    written, rest = bytearray(), number << 1
+def long_bytes(number: int) -> bytes:
+    """An integer of up to 64 bits as Avro stores it."""
+    rest = number << 1 ^ number >> 63
+    if rest <= 0x7F:
+        return rest.to_bytes()
+    written = bytearray()
     while rest > 0x7F:
         written.append(rest & 0x7F | 0x80)
         rest >>= 7
-    return bytes([*written, rest])
+    written.append(rest)
+    return bytes(written)
 
 
-def _sized(data: bytes) -> bytes:
-    return _long(len(data)) + data
+def sized(data: bytes) -> bytes:
+    return long_bytes(len(data)) + data

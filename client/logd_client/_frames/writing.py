@@ -14,9 +14,11 @@ from logd_wire.epoch import LIKELY_SECONDS
 from logd_wire.errors import ConfigError, LogdError, RecordTooLargeError, SerializationError
 from logd_wire.limits import KEY_BYTES_MAX
 
+from logd_client._frames.avro_values import avro_records
 from logd_client._frames.columns import RECORD_COLUMNS, RowError, first_flagged
 from logd_client._frames.json_values import json_objects
 from logd_client._frames.sources import as_polars
+from logd_client.schemas import AvroSerializer
 from logd_client.serializers import json_serializer, plain_bytes, returned_bytes
 from logd_client.values import ProducerRecord, Serializer, time_to_ms
 
@@ -177,6 +179,9 @@ def _serialized(frame: pl.DataFrame, serializer: Any) -> pl.Series:
             raise RowError(row, problem, "round the column")
     values: list[bytes] = []
     try:
+        is_avro = type(serializer) is AvroSerializer and len(frame) > 0
+        if is_avro and (records := avro_records(frame, serializer._prepared())) is not None:
+            return records
         values.extend(returned_bytes("value", serializer(it)) for it in frame.iter_rows(named=True))
     except Exception as error:
         problem = error.message if isinstance(error, LogdError) else str(error)

@@ -72,11 +72,12 @@ def stored(node, topic, values, schema=None, **options):
 def test_avro_goes_both_ways(node, registry, topic, fields, monkeypatch):
     serializer = avro(registry, topic, **{name: kind for name, kind, _, _ in fields})
     frame = pl.DataFrame([pl.Series(name, [value] * 3, dtype) for name, _, dtype, value in fields])
+    if fields is PLAIN:
+        # These are converted by columns, and no row becomes a dict.
+        monkeypatch.setattr(AvroSerializer, "_written", None)
+        monkeypatch.delattr(RegisteredRows, "_as_json")
     with Producer(node.grpc, value_serializer=serializer) as producer:
         producer.send_dataframe(topic, frame).result()
-    if fields is PLAIN:
-        # Polars decodes these, and no record passes through Python.
-        monkeypatch.delattr(RegisteredRows, "_as_json")
     for parse in (None, SchemaDeserializer(SchemaRegistry(node.schema_registry))):
         found = stored(node, topic, [], value_deserializer=parse)
         assert (found.schema, found.rows()) == (frame.schema, frame.rows())
