@@ -17,14 +17,16 @@ from typing import Any, Final
 import confluent_kafka as kafka
 import polars as pl
 from logd_client import Admin, Consumer, Producer
-from logd_client._frames.columns import RECORD_COLUMNS
+from logd_client._frames.chunk import Chunk
+from logd_client._frames.consuming import CHUNK_BYTES, RECORD_BYTES
 from logd_client._frames.reading import FrameReader
 from logd_client._frames.writing import EncodedFrame
 from logd_client.schemas import AvroSerializer, SchemaRegistry
 
 from bench.task import Figures, Task
 
-_CHUNK_RECORDS: Final = 10_000
+#: So few messages stay in the processor's cache, as logd's records do.
+_TAKEN_RECORDS: Final = 500
 _FLIGHT_NUMBERS: Final = (
     *("year", "month", "day", "dep_time", "sched_dep_time", "dep_delay", "arr_time"),
     *("sched_arr_time", "arr_delay", "flight", "air_time", "distance", "hour", "minute"),
@@ -84,20 +86,22 @@ def _read_logd(task: Task, _registry: SchemaRegistry) -> pl.DataFrame:
 
 
 def _read_confluent(task: Task, registry: SchemaRegistry) -> pl.DataFrame:
-    reader, parts, message = FrameReader(None, registry), [], kafka.Message
-    for chunk in _chunks(task):
-        places = {
-            "_partition": list(map(message.partition, chunk)),
-            "_offset": list(map(message.offset, chunk)),
-            "_timestamp": [each.timestamp()[1] for each in chunk],
-            "_key": list(map(message.key, chunk)),
-        }
-        columns = [pl.Series(name, each, RECORD_COLUMNS[name]) for name, each in places.items()]
-        parts.append(reader.fields(list(map(message.value, chunk))).hstack(columns))
-    return reader.joined(parts)
+    reader, parts, chunk = FrameReader(None, registry), [], Chunk()
+    message: Any = kafka.Message
+    for taken in _messages(task):
+        chunk.topics += [task.topic] * len(taken)
+        chunk.partitions += map(message.partition, taken)
+        chunk.offsets += map(message.offset, taken)
+        chunk.timestamps += [each.timestamp()[1] for each in taken]
+        chunk.keys += map(message.key, taken)
+        chunk.values += map(message.value, taken)
+        if len(chunk) * (len(chunk.values[0]) + RECORD_BYTES) >= CHUNK_BYTES:
+            parts.append(reader.of_chunk(chunk))
+            chunk = Chunk()
+    return reader.joined([*parts, reader.of_chunk(chunk)] if chunk else parts)
 
 
-def _chunks(task: Task) -> Iterator[list[Any]]:
+def _messages(task: Task) -> Iterator[list[Any]]:
     settings = {
         "bootstrap.servers": task.address.split(",")[1],
         "group.id": "unused",
@@ -109,10 +113,10 @@ def _chunks(task: Task) -> Iterator[list[Any]]:
         consumer.assign([kafka.TopicPartition(task.topic, n, 0) for n in range(task.partitions)])
         left = task.records
         while left:
-            chunk = consumer.consume(min(left, _CHUNK_RECORDS), 20)
-            assert chunk, f"{left} records have not arrived"
-            left -= len(chunk)
-            yield chunk
+            taken = consumer.consume(min(left, _TAKEN_RECORDS), 20)
+            assert taken, f"{left} records have not arrived"
+            left -= len(taken)
+            yield taken
 
 
 def _memory_bytes(name: str) -> int:

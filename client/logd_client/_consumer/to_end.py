@@ -25,7 +25,8 @@ from logd_client.values import Record, TopicPartition
 #: Positions and assignments arrive without ending a wait, so waits are short.
 _WAIT_SECONDS_MIN: Final = 0.002
 _WAIT_SECONDS_MAX: Final = 0.1
-_FRAME_RECORDS: Final = 1000
+#: The codec fills its latest 1 024 rows again, and a read holds one take during the next.
+_FRAME_RECORDS: Final = 500
 
 
 class ReadToEnd:

@@ -1,6 +1,7 @@
 """Records as Polars data frames, and frames as records. Only its first use imports this package.
 
 consuming    a consumer's side: its deserializers, its registry, and the chunks of a read
+chunk        records as a list for each column
 reading      records as a frame, with the columns that say where each one is
 json_rows    JSON values as columns
 shapes       the types of JSON fields, and the check that a value fits them
@@ -9,6 +10,7 @@ registered   the values of a schema in the registry as columns, with `schema_typ
 stacking     frames of different types as one
 writing      a frame as records
 json_values  rows as JSON
+avro_values  rows as Avro
 sources      frames of pandas and Arrow as those of Polars
 columns      nested types, reserved names, and the search for a failing row
 """

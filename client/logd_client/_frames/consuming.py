@@ -9,6 +9,7 @@ from logd_wire.time_range import TimeRange
 
 from logd_client._core.consumer.deserializing import deserializer
 from logd_client._engine.consumer.engine import ConsumerEngine
+from logd_client._frames.chunk import Chunk
 from logd_client._frames.reading import FrameReader
 from logd_client._runtime import Lifecycle
 from logd_client.schemas import SchemaDeserializer, SchemaRegistry
@@ -21,8 +22,8 @@ if TYPE_CHECKING:
 Records = Sequence[Record[Any, Any]]
 
 #: Polars parses about so much at a time. It is all that a read needs beyond its frame.
-_CHUNK_BYTES: Final = 4 * 2**20
-_RECORD_BYTES: Final = 200
+CHUNK_BYTES: Final = 4 * 2**20
+RECORD_BYTES: Final = 200
 
 
 class Frames:
@@ -69,7 +70,7 @@ class FrameRead:
 
     def __init__(self, frames: Frames, reader: FrameReader, times: TimeRange) -> None:
         self._frames, self._reader, self._times = frames, reader, times
-        self._chunk: list[Record[Any, Any]] = []
+        self._chunk = Chunk()
         self._chunk_bytes = 0
         self._parts: list[polars.DataFrame] = []
 
@@ -77,17 +78,17 @@ class FrameRead:
         """Keep those that are in the range of times. True: it is time to `convert`."""
         if self._times != TimeRange():
             raw = [each for each in raw if self._times.holds(each.timestamp_ms)]
-        self._chunk += self._frames.deserialized(raw)
+        self._chunk.add(self._frames.deserialized(raw))
         if raw:
             sample = raw[:: len(raw) // 8 + 1]
             size = sum(len(each.value or b"") for each in sample) // len(sample)
-            self._chunk_bytes += len(raw) * (size + _RECORD_BYTES)
-        return self._chunk_bytes >= _CHUNK_BYTES
+            self._chunk_bytes += len(raw) * (size + RECORD_BYTES)
+        return self._chunk_bytes >= CHUNK_BYTES
 
     def convert(self) -> None:
         if self._chunk:
-            self._parts.append(self._reader.frame(self._chunk))
-            self._chunk, self._chunk_bytes = [], 0
+            self._parts.append(self._reader.of_chunk(self._chunk))
+            self._chunk, self._chunk_bytes = Chunk(), 0
 
     def whole(self) -> polars.DataFrame:
         return self._reader.joined(self._parts)

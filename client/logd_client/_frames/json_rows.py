@@ -67,7 +67,7 @@ class JsonRows:
         while len(rows):
             for row in rows[:portion]:
                 lines[row] = self._fitted(row, lines[row])
-            rows, portion = rows[portion:], portion * 8
+            rows, portion = rows[portion:], portion * 2
             if len(rows) and self._pattern_at != self._walk.changes:
                 rows = rows.gather(self._unusual(texts.gather(rows)))
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from operator import attrgetter
 from typing import Any, Final
 
 import polars as pl
 from logd_wire.errors import ConfigError
 
+from logd_client._frames.chunk import Chunk
 from logd_client._frames.columns import (
     POLARS_ERRORS,
     RECORD_COLUMNS,
@@ -73,15 +73,21 @@ class FrameReader:
 
     def frame(self, records: Records) -> pl.DataFrame:
         """One row for each record. Raises SerializationError with topic, partition and offset."""
+        chunk = Chunk()
+        chunk.add(records)
+        return self.of_chunk(chunk, records)
+
+    def of_chunk(self, chunk: Chunk, records: Records = ()) -> pl.DataFrame:
+        """The same for records that are taken apart. An error has its one of `records`, if any."""
         try:
-            fields = self.fields(list(map(attrgetter("value"), records)))
-            places = self._places(records)
+            fields = self._fields(chunk.values)
+            places = self._places(chunk)
         except RowError as error:
-            record = records[error.row]
-            refusal = _refusal(record.topic, record.partition, record.offset, error)
-            refusal.record = record
+            at = error.row
+            refusal = _refusal(chunk.topics[at], chunk.partitions[at], chunk.offsets[at], error)
+            refusal.record = records[at] if records else None
             raise refusal from error.__cause__
-        self._topic = records[0].topic if records else self._topic
+        self._topic = chunk.topics[0] if chunk else self._topic
         return frame_of([*(each.alias(_column_of(each.name)) for each in fields), *places])
 
     def joined(self, frames: Sequence[pl.DataFrame]) -> pl.DataFrame:
@@ -95,7 +101,7 @@ class FrameReader:
             raise _refusal(topic, at["_partition"], at["_offset"], error) from None
         return frame_of(sorted(whole, key=lambda column: not _is_field(column.name)))
 
-    def fields(self, values: list[Any]) -> pl.DataFrame:
+    def _fields(self, values: list[Any]) -> pl.DataFrame:
         """The columns of these values alone. Raises RowError."""
         if self._converts_values:
             values = [_as_bytes(row, value) for row, value in enumerate(values)]
@@ -127,16 +133,13 @@ class FrameReader:
         self._seen = _common(self._seen, pl.Struct(frame.schema), ())
         return frame
 
-    def _places(self, records: Records) -> list[pl.Series]:
-        def column(name: str, field: str, dtype: Any) -> pl.Series:
-            return pl.Series(name, list(map(attrgetter(field), records)), dtype)
-
+    def _places(self, chunk: Chunk) -> list[pl.Series]:
         return [
-            *([column("_topic", "topic", pl.String)] if self._has_topic else []),
-            column("_partition", "partition", pl.Int32),
-            column("_offset", "offset", pl.Int64),
-            column("_timestamp", "timestamp_ms", pl.Int64).cast(RECORD_COLUMNS["_timestamp"]),
-            self._keys(list(map(attrgetter("key"), records))),
+            *([pl.Series("_topic", chunk.topics, pl.String)] if self._has_topic else []),
+            pl.Series("_partition", chunk.partitions, pl.Int32),
+            pl.Series("_offset", chunk.offsets, pl.Int64),
+            pl.Series("_timestamp", chunk.timestamps, pl.Int64).cast(RECORD_COLUMNS["_timestamp"]),
+            self._keys(chunk.keys),
         ]
 
     def _keys(self, keys: list[Any]) -> pl.Series:

@@ -37,7 +37,7 @@ def read(node, *topics, **options):
 
 @pytest.fixture(autouse=True)
 def small_chunks(monkeypatch):
-    monkeypatch.setattr(consuming, "_CHUNK_BYTES", 200_000)
+    monkeypatch.setattr(consuming, "CHUNK_BYTES", 200_000)
 
 
 def test_a_frame_is_read_back_whole_or_by_time(node, topic):
