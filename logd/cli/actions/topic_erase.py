@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, astuple
 from itertools import islice
 from typing import TYPE_CHECKING, Final
@@ -18,7 +19,7 @@ from logd_wire.words import counted
 from logd.cli.actions.range_reader import plan_ranges, read_ranges
 from logd.cli.actions.topic_trim import check_same_topic
 from logd.cli.connection.connect import open_admin, open_consumer, suggest_topic
-from logd.cli.exits import UsageProblem
+from logd.cli.exits import TimeLimitPassed, UsageProblem
 from logd.cli.options import Invocation
 from logd.cli.terminal.output import emit
 from logd.cli.terminal.status_line import StatusLine
@@ -65,26 +66,37 @@ def erase(
     invocation: Invocation, name: str, keys: list[bytes], *, subject: str | None, counts: bool
 ) -> None:
     """Print the records of the keys by partition, and with -y erase them."""
-    with open_admin(invocation) as admin:
-        topic = _described(invocation, admin, name)
-        preview = ErasurePreview(keys) if subject is None else _with_schema(admin, subject, keys)
-        admin.erase_keys(name, preview.stored, validate_only=True)
-        try:
-            if counts:
-                _count(invocation, topic, preview)
-        except LogdError as error:
+    with ExitStack() as stack:
+        with _if_stopped(invocation, "nothing was erased; run the command again"):
+            admin = stack.enter_context(open_admin(invocation))
+            topic = _described(invocation, admin, name)
+            preview = (
+                ErasurePreview(keys) if subject is None else _with_schema(admin, subject, keys)
+            )
+            admin.erase_keys(name, preview.stored, validate_only=True)
             # Only the topic itself shows in which spellings it has a key with a schema.
-            if not invocation.yes or subject is not None:
-                raise
-            invocation.say(f"the records are not counted: {error.message}")
-            counts = False
-        if counts and preview.unseen_keys:
-            some = f"{preview.unseen_keys} of the keys" if len(keys) > 1 else "the key"
-            invocation.say(f"{name} shows no record of {some}; a key must match byte for byte")
+            is_needed = subject is not None or not invocation.yes
+            counts = counts and _try_to_count(invocation, topic, preview, is_needed=is_needed)
+            if counts and preview.unseen_keys:
+                some = f"{preview.unseen_keys} of the keys" if len(keys) > 1 else "the key"
+                invocation.say(f"{name} shows no record of {some}; a key must match byte for byte")
         if invocation.yes:
-            check_same_topic(admin, topic)
-            _wait(invocation, admin, topic, [admin.erase_keys(name, preview.stored, wait=False)])
+            with _if_stopped(invocation, "the erasure may not have begun; run the command again"):
+                check_same_topic(admin, topic)
+                begun = admin.erase_keys(name, preview.stored, wait=False)
+            _wait(invocation, admin, topic, [begun])
     _print(invocation, topic, preview if counts else None, len(keys))
+
+
+@contextmanager
+def _if_stopped(invocation: Invocation, text: str) -> Iterator[None]:
+    """Without `text`, a user would take it that the cluster goes on, as it does later."""
+    try:
+        yield
+    except (KeyboardInterrupt, TimeLimitPassed):
+        if invocation.yes:
+            invocation.say(text)
+        raise
 
 
 def wait_for_erasures(invocation: Invocation, name: str) -> None:
@@ -113,6 +125,19 @@ def _with_schema(admin: Admin, subject: str, texts: list[bytes]) -> ErasurePrevi
     except ValueError as error:
         raise UsageProblem(str(error)) from None
     return ErasurePreview(keys, key_meaning(registry, subject))
+
+
+def _try_to_count(
+    invocation: Invocation, topic: TopicInfo, preview: ErasurePreview, *, is_needed: bool
+) -> bool:
+    try:
+        _count(invocation, topic, preview)
+    except LogdError as error:
+        if is_needed:
+            raise
+        invocation.say(f"the records are not counted: {error.message}")
+        return False
+    return True
 
 
 def _count(invocation: Invocation, topic: TopicInfo, preview: ErasurePreview) -> None:

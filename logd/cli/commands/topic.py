@@ -369,7 +369,7 @@ ERASE_HELP = """Permanently erase all records of some keys, from any topic.
 
 Without -y, this only counts the records by partition. With -y, it erases those below the topic's
 present end from every replica and from the tier, and ends with 0 when the bytes are gone. It waits
-for a node that is down. The cluster finishes the erasure even if the command is stopped.
+for a node that is down. After the count, the cluster finishes even if the command is stopped.
 
 Earlier backups, old versions in a bucket, mirrors, exports and dead letters keep their copies.
 

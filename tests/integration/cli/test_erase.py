@@ -45,6 +45,16 @@ def test_the_preview_changes_nothing_and_the_erasure_leaves_no_byte(shell, tmp_p
         assert unknown.returncode == ExitCode.NOT_FOUND_OR_EXISTS
 
 
+def test_a_command_that_is_stopped_while_it_counts_says_that_nothing_is_erased(node):
+    node.out("produce", "slow", "-k", "k", stdin=(b"v" * 100_000 + b"\n") * 40)
+    node.out("quota", "set", "--client-id", "slow", "--consume-rate", "1KiB/s")
+    words = ("topic", "erase", "slow", "--key", "k", "-y", "-X", "client.id=slow")
+    stopped = node.process(*words, "--timeout", "1")
+    assert stopped.returncode == ExitCode.TIMED_OUT
+    assert b"nothing was erased; run the command again" in stopped.stderr
+    assert len(node.out("consume", "slow", "-e").splitlines()) == 40
+
+
 def test_the_most_keys_pass_through_a_node_that_is_not_the_controller(shell, tmp_path):
     keys = b"".join(b"%036d\n" % number for number in range(ERASED_KEYS_MAX))
     with RealCluster(tmp_path, 2, settings=LONG_SESSIONS) as cluster:
