@@ -27,9 +27,11 @@ class ErasurePreview:
 
     def __init__(self, keys: Iterable[bytes], meaning: Callable[[bytes], Hashable] = bytes) -> None:
         self._meaning = meaning
+        given = list(keys)
         #: The given keys, and their other spellings in the topic.
-        self.stored = set(keys)
-        self._wanted = set(map(meaning, self.stored))
+        self.stored = set(given)
+        self._given = list(map(meaning, given))
+        self._wanted = set(self._given)
         self._unseen = set(self._wanted)
         self._found: dict[int, KeyRecords] = {}
 
@@ -54,9 +56,9 @@ class ErasurePreview:
         return sum(each.records for each in self._found.values())
 
     @property
-    def unseen_keys(self) -> int:
-        """How many of the given keys have no record."""
-        return len(self._unseen)
+    def unseen(self) -> list[int]:
+        """The positions of the given keys that have no record."""
+        return [at for at, each in enumerate(self._given) if each in self._unseen]
 
 
 def out_of_reach(topic: TopicInfo) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, astuple
 from itertools import islice
@@ -30,10 +30,11 @@ if TYPE_CHECKING:
     from logd_client import Admin, Erasure, TopicInfo
 
 _POLL_SECONDS: Final = 0.2
+_PLACES_NAMED: Final = 10
 
 
-def given_keys(typed: Sequence[str], path: str | None, *, is_hex: bool) -> list[bytes]:
-    """Raises UsageProblem, which says where a key is but never quotes it."""
+def given_keys(typed: Sequence[str], path: str | None, *, is_hex: bool) -> dict[bytes, str]:
+    """Each key with its first place. Raises UsageProblem, which never quotes a key."""
     places = {f"--key number {at}": os.fsencode(key) for at, key in enumerate(typed, 1)}
     if path is not None:
         lines = ((at, line) for at, line in enumerate(_lines(path), 1) if line)
@@ -42,8 +43,10 @@ def given_keys(typed: Sequence[str], path: str | None, *, is_hex: bool) -> list[
         raise UsageProblem("no key to erase: give --key KEY, or --keys-file FILE with one a line")
     if len(places) > ERASED_KEYS_MAX:
         raise UsageProblem(f"an erasure takes up to {ERASED_KEYS_MAX} keys; erase them in parts")
-    keys = (_from_hex(*each) for each in places.items()) if is_hex else places.values()
-    return list(dict.fromkeys(keys))
+    keys: dict[bytes, str] = {}
+    for place, text in places.items():
+        keys.setdefault(_from_hex(place, text) if is_hex else text, place)
+    return keys
 
 
 def _lines(path: str) -> list[bytes]:
@@ -63,7 +66,7 @@ def _from_hex(place: str, text: bytes) -> bytes:
 
 
 def erase(
-    invocation: Invocation, name: str, keys: list[bytes], *, subject: str | None, counts: bool
+    invocation: Invocation, name: str, keys: dict[bytes, str], *, subject: str | None, counts: bool
 ) -> None:
     """Print the records of the keys by partition, and with -y erase them."""
     with ExitStack() as stack:
@@ -77,9 +80,8 @@ def erase(
             # Only the topic itself shows in which spellings it has a key with a schema.
             is_needed = subject is not None or not invocation.yes
             counts = counts and _try_to_count(invocation, topic, preview, is_needed=is_needed)
-            if counts and preview.unseen_keys:
-                some = f"{preview.unseen_keys} of the keys" if len(keys) > 1 else "the key"
-                invocation.say(f"{name} shows no record of {some}; a key must match byte for byte")
+            if counts:
+                _tell_unseen(invocation, name, list(keys.values()), preview)
         if invocation.yes:
             with _if_stopped(invocation, "the erasure may not have begun; run the command again"):
                 check_same_topic(admin, topic)
@@ -114,7 +116,7 @@ def _described(invocation: Invocation, admin: Admin, name: str) -> TopicInfo:
         raise suggest_topic(error, name, invocation, or_create=False) from None
 
 
-def _with_schema(admin: Admin, subject: str, texts: list[bytes]) -> ErasurePreview:
+def _with_schema(admin: Admin, subject: str, texts: Iterable[bytes]) -> ErasurePreview:
     from logd_client.schemas import SchemaRegistry
 
     from logd.cli.input.json_values import encoder, key_meaning
@@ -160,6 +162,19 @@ def _count(invocation: Invocation, topic: TopicInfo, preview: ErasurePreview) ->
                     line.write(f"counting: {done} of at most {counted(total, 'record')} read")
         finally:
             line.clear()
+
+
+def _tell_unseen(
+    invocation: Invocation, name: str, places: list[str], preview: ErasurePreview
+) -> None:
+    if not (unseen := [places[at] for at in preview.unseen]):
+        return
+    more = f" and {len(unseen) - _PLACES_NAMED} more" if len(unseen) > _PLACES_NAMED else ""
+    some = f"{len(unseen)} of the keys ({', '.join(unseen[:_PLACES_NAMED])}{more})"
+    invocation.say(
+        f"{name} shows no record of {some if len(places) > 1 else 'the key'}; "
+        "a key must match byte for byte, with its quotes and spaces"
+    )
 
 
 def _wait(invocation: Invocation, admin: Admin, topic: TopicInfo, left: list[Erasure]) -> None:

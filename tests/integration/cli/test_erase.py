@@ -26,7 +26,7 @@ def test_the_preview_changes_nothing_and_the_erasure_leaves_no_byte(shell, tmp_p
             ["0", "2", "0", "2"],
             ["1", "2", "0", "2"],
         ]
-        assert b"no record of 1 of the keys" in preview.stderr
+        assert b"no record of 1 of the keys (line 3)" in preview.stderr
         assert b"nothing was erased" in preview.stderr
         assert len(shell.out("consume", "t", "-e").splitlines()) == 8
         assert files_with(tmp_path / "node", b"marked")
@@ -65,6 +65,15 @@ def test_the_most_keys_pass_through_a_node_that_is_not_the_controller(shell, tmp
         assert shell.out("consume", "t", "-e") == b"kept\n"
 
 
+def test_the_places_of_keys_without_a_record_are_named(node):
+    node.out("produce", "names", "-K", ":", stdin=b"Doe, Jo:a\nann:b\n")
+    lines = b'ann\r\n"Doe, Jo"\r\n\r\nann \r\nann \r\n' + b"".join(b"%d\n" % n for n in range(9))
+    told = node.run("topic", "erase", "names", "--key", "bob", "--keys-file", "-", stdin=lines)
+    assert b"12 of the keys (--key number 1, line 2, line 4, line 6, line 7, " in told.stderr
+    assert b"line 12 and 2 more)" in told.stderr
+    assert b"Doe" not in told.stderr
+
+
 def test_a_key_with_a_schema_is_found_in_each_version(node, tmp_path):
     for doc in ("first", "second"):
         schema = {"type": "object", "title": doc, "additionalProperties": True}
@@ -74,6 +83,7 @@ def test_a_key_with_a_schema_is_found_in_each_version(node, tmp_path):
         node.out("produce", "s", "-K", "|", "--key-schema", "s-key", stdin=lines)
     words = ("topic", "erase", "s", "--key", '{ "id":7 }', "--key-schema", "s-key", "-F", "json")
     assert json.loads(node.out(*words))["records"] == 2
+    assert b"1 of the keys (--key number 2)" in node.run(*words, "--key", '{"id": 9}').stderr
 
 
 @pytest.mark.parametrize(
