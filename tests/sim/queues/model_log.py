@@ -96,6 +96,8 @@ class View:
 class ModelPartition:
     id = TopicPartitionId(bytes(16), 0)
     topic, name, min_isr = "jobs", "jobs-0", 2
+    #: As without the extension. The simulation of whole nodes has tails.
+    tail = None
 
     def __init__(self, world, config):
         self.config = config
