@@ -229,9 +229,9 @@ def retention(reader, page):
 
 
 def erasing(reader, page):
-    quicker = page.replace("purchases -p 3", "purchases -p 3 -c file.delete.delay.ms=100")
+    quicker = page.replace("baskets -p 3", "baskets -p 3 -c file.delete.delay.ms=100")
     reader.follow(before("Name the keys", quicker))
-    assert not output(reader, "consume purchases -e")
+    assert not output(reader, "consume baskets -e")
 
 
 def mistakes(reader, page):
