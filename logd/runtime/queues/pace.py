@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 #: The time between two turns of a busy queue.
-TURN_GAP_MS: Final = 4
-#: Jobs that follow the last within this time keep a queue busy.
-PROMPT_MS: Final = 2
+TURN_GAP_MS: Final = 8
+#: Jobs that follow the last within this time keep a queue busy. A lone sender must reach it
+#: while each of its jobs still has a turn, also on a slow disk.
+PROMPT_MS: Final = 4
 #: A queue gathers jobs once it has been busy for so long, and counts no further than this.
 BUSY_MS: Final = 100
 _BUSY_MS_MAX: Final = 1_000
