@@ -210,7 +210,9 @@ class FakeBroker:
             disk=None, driver=None, spawn=None, writable=None, held_bytes_max=0
         )
         self.queues = SimpleNamespace(
-            budget=SimpleNamespace(shortage=lambda: None), state_by_queue=Counter
+            budget=SimpleNamespace(shortage=lambda: None),
+            state_by_queue=Counter,
+            may_gather=lambda partition, batch: False,
         )
         memory = SimpleNamespace(held=0, bytes_max=2**20, is_full=False)
         self.messages = SimpleNamespace(memory=memory, memory_by_queue=Counter)
