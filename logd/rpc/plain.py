@@ -27,8 +27,7 @@ from logd_wire.errors import ErrorCode, InvalidRecordError, LogdError
 from logd_wire.limits import BATCH_BYTES_MAX, KIB, MIB
 
 from logd.node.caller import Caller
-from logd.node.limits import READ_BYTES_MAX
-from logd.node.services.records import PlainRecords
+from logd.node.services.records import PlainRecords, ReadGuess
 from logd.rpc.edge import Edge
 from logd.runtime.replicas.outcomes import ReadOutcome
 
@@ -36,7 +35,7 @@ READ_RECORDS_DEFAULT: Final = 100
 #: Plain bytes after which one Read stops; at least one record is answered.
 READ_ANSWER_BYTES: Final = 8 * MIB
 
-#: A Read tries with so few bytes first, because it must copy and verify all that it takes.
+#: What a Read is expected to need: so much, and so much for each record.
 _FIRST_READ_BYTES: Final = 4 * KIB
 _RECORD_BYTES_GUESS: Final = KIB
 
@@ -87,21 +86,19 @@ class PlainHandlers:
     async def read(self, request: log_pb2.ReadRequest, caller: Caller) -> log_pb2.ReadResponse:
         """Read records from an offset on; may wait for the first one."""
         offset, count = request.offset, request.max_records or READ_RECORDS_DEFAULT
-        read = partial(
-            self._edge.services.records.read,
+        size = _FIRST_READ_BYTES + count * _RECORD_BYTES_GUESS
+        reading = self._edge.services.records.read(
             caller,
             request.topic,
             request.partition,
             offset,
             max_records=request.max_records,
+            guess=ReadGuess(size, lambda found: _batches_for(found, offset, count)[1]),
+            wait_ms=request.max_wait_ms,
             read_committed=not request.read_uncommitted,
         )
-        guess = min(_FIRST_READ_BYTES + count * _RECORD_BYTES_GUESS, READ_BYTES_MAX)
-        chunk = await self._edge.redirecting(read(bytes_max=guess, wait_ms=request.max_wait_ms))
+        chunk = await self._edge.redirecting(reading)
         batches, is_enough = _batches_for(chunk, offset, count)
-        if not is_enough and guess < READ_BYTES_MAX and chunk.next_offset < chunk.high_watermark:
-            chunk = await self._edge.redirecting(read())
-            batches, is_enough = _batches_for(chunk, offset, count)
         response = log_pb2.ReadResponse(
             next_offset=batches[-1].header.next_offset if is_enough else chunk.next_offset,
             high_watermark=chunk.high_watermark,

@@ -78,6 +78,14 @@ class PlainRecords:
     encode: Callable[[], Awaitable[bytes]]
 
 
+@dataclass(frozen=True, slots=True)
+class ReadGuess:
+    """A read tries with `size` bytes first, because it must copy and verify all that it takes."""
+
+    size: int
+    is_enough: Callable[[ReadOutcome], bool]
+
+
 class Reader:
     """A `FetchSession` that subscribes only to what its caller may read."""
 
@@ -259,7 +267,7 @@ class RecordService:
         offset: int,
         *,
         max_records: int = 0,
-        bytes_max: int = limits.READ_BYTES_MAX,
+        guess: ReadGuess | None = None,
         wait_ms: int = 0,
         read_committed: bool = True,
     ) -> ReadOutcome:
@@ -272,14 +280,15 @@ class RecordService:
         topic.partition(partition)
         throttle = self._throttle(caller, Measure.CONSUME_RATE)
         await throttle.wait()
-        chunk = await self._broker.read(
-            topic.topic_id,
-            partition,
-            offset,
-            bytes_max=min(throttle.read_bytes_max or INT32_MAX, bytes_max),
-            wait_ms=wait_ms,
-            read_committed=read_committed,
+        most = min(throttle.read_bytes_max or INT32_MAX, limits.READ_BYTES_MAX)
+        first = most if guess is None else min(guess.size, most)
+        read = partial(
+            self._broker.read, topic.topic_id, partition, offset, read_committed=read_committed
         )
+        chunk = await read(bytes_max=first, wait_ms=wait_ms)
+        has_more = first < most and chunk.next_offset < chunk.high_watermark
+        if has_more and guess is not None and not guess.is_enough(chunk):
+            chunk = await read(bytes_max=most, wait_ms=0)
         self._check_again(caller, Operation.READ, name)
         throttle.charge(len(chunk.records))
         return chunk
