@@ -154,7 +154,7 @@ def read_times(
     """Like `read_ranges`, for the records with these timestamps in ranges that have an end."""
     if times.since_ms >= times.until_ms:
         return
-    offsets = {each: range(limits.position, limits.until or 0) for each, limits in ranges.items()}
+    offsets = _offsets_of(ranges)
     for found in consumer.offsets_between(offsets, *times):
         parts = {
             each: Range(part.start, part.start, part.stop, ranges[each].start_offset)
@@ -177,8 +177,12 @@ def read_by_time(
     if times.since_ms >= times.until_ms:
         return
     consumer.assign(sorted(ranges))
-    offsets = {each: range(limits.position, limits.until or 0) for each, limits in ranges.items()}
+    offsets = _offsets_of(ranges)
     yield from in_lists(consumer.read_between(*times, order="time", offsets=offsets), wanted)
+
+
+def _offsets_of(ranges: Mapping[TopicPartition, Range]) -> dict[TopicPartition, range]:
+    return {each: range(limits.position, limits.until or 0) for each, limits in ranges.items()}
 
 
 def in_lists(records: Iterable[Any], wanted: Callable[[Any], bool] | None) -> Iterator[list[Any]]:
