@@ -63,6 +63,9 @@ LISTED_KEYS_MAX: Final = 100
 ERASED_KEYS_MAX: Final = 100_000
 ERASED_KEY_BYTES_MAX: Final = 15 * MIB
 
+#: Questions for the ends of jobs in one produce request, and as many withdrawals.
+QUESTIONS_MAX: Final = 1_000
+
 assert ERASED_KEY_BYTES_MAX + 5 * ERASED_KEYS_MAX < MESSAGE_BYTES_MAX
 assert KEY_BYTES_MAX < BASE_RECORD_BYTES_MAX
 assert HEADER_BYTES_MAX < BASE_RECORD_BYTES_MAX

@@ -12,8 +12,6 @@ from logd.node.caller import Caller
 from logd.node.services.questions import PENDING, Questions, QuestionService
 from logd.queues.history import JobEnd
 
-#: In one request, and as many withdrawals.
-QUESTIONS_MAX: Final = 1_000
 #: Of the texts in answers that are not sent. Further answers refer their callers to a call.
 UNSENT_BYTES_MAX: Final = 2 * MIB
 

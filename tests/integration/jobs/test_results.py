@@ -9,6 +9,7 @@ from logd_client._engine.cluster import NodeConnection
 from logd_client._transport.methods import PRODUCE, QUEUE_AWAIT
 from logd_proto.v1.log_pb2 import ProduceRequest
 from logd_wire.errors import ClosedError, InvalidRequestError, UnknownTopicError
+from logd_wire.limits import QUESTIONS_MAX
 
 from logd.node.services import questions
 from logd.rpc import produce_answers
@@ -219,7 +220,7 @@ async def test_callers_beyond_the_limit_still_get_their_results(cluster, monkeyp
 @in_memory
 async def test_more_questions_than_fit_a_request(cluster):
     app, echo = echo_of(cluster)
-    count = produce_answers.QUESTIONS_MAX + 50
+    count = QUESTIONS_MAX + 50
     added = await echo.send_many([{"value": 7}] * count)
     waiting = asyncio.create_task(results(added))
     await asyncio.sleep(1)
@@ -277,7 +278,7 @@ async def test_each_odd_question_gets_an_answer_or_stays_open(cluster):
     await stream.write(ProduceRequest(questions=asked + unanswered, withdrawn=[98]))
     assert [each.state for each in (await stream.read()).answers] == [it for _, it in expected]
     assert open_questions(cluster) == 1
-    await stream.write(ProduceRequest(questions=[job] * (produce_answers.QUESTIONS_MAX + 1)))
+    await stream.write(ProduceRequest(questions=[job] * (QUESTIONS_MAX + 1)))
     with pytest.raises(InvalidRequestError, match="questions"):
         await stream.read()
     assert open_questions(cluster) == 0

@@ -7,10 +7,10 @@ from itertools import count, islice
 from typing import Final
 
 from logd_proto.v1 import log_pb2
+from logd_wire.limits import QUESTIONS_MAX
 
 #: A node that lists it in its Hello answers questions.
 FEATURE: Final = "job-questions"
-_REQUEST_QUESTIONS_MAX: Final = 1_000
 
 #: Gets None if the node cannot tell, or the stream has ended.
 OnAnswer = Callable[[log_pb2.JobAnswer | None], None]
@@ -42,7 +42,7 @@ class Questions:
 
     def next_request(self) -> log_pb2.ProduceRequest:
         request = log_pb2.ProduceRequest()
-        for number in list(islice(self.unsent, _REQUEST_QUESTIONS_MAX)):
+        for number in list(islice(self.unsent, QUESTIONS_MAX)):
             if job := self.unsent.pop(number):
                 request.questions.add(id=number, topic_id=job[0], partition=job[1], offset=job[2])
             else:
