@@ -2,7 +2,7 @@
 
 Disks turn slow or hang in between. A continuous backup runs throughout, and is restored at the end.
 The tier is on a real S3 server, whose network namespace needs root.
-SOAK_MINUTES in the environment changes the length. The nodes need half an hour to stop growing.
+SOAK_MINUTES in the environment changes the length. The nodes grow fast for the first half hour.
 
 The test looks for leaks, which a restart would hide, so node 1 and the worker are never killed.
 Node 1 is frozen instead, and has to give up and regain its partitions. With the defaults a node
