@@ -26,10 +26,10 @@ FOLDER: Final = Path.home() / ".cache/logd/wine"
 _VERSION: Final = "3.12"
 _PYTHON: Final = FOLDER / "python"
 #: pip reads markers for the system that it runs on, so it misses what only Windows needs.
-_FOR_WINDOWS: Final = ("colorama",)
+_FOR_WINDOWS: Final = ("colorama", "tzdata")
 _FOR_TESTS: Final = (
     *("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis", "aiokafka", "lz4"),
-    *("cryptography", "pydantic", "sqlalchemy", "opentelemetry-sdk"),
+    *("cryptography", "pydantic", "sqlalchemy", "opentelemetry-sdk", "pandas"),
 )
 
 
@@ -49,8 +49,9 @@ def environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
         "WINEPREFIX": str(FOLDER / "prefix"),
         "WINEDEBUG": "-all",
         # Wine would offer to download .NET and a browser. Its WMI aborts on the query of
-        # `platform.uname`, which has another way where there is no WMI.
-        "WINEDLLOVERRIDES": "mscoree,mshtml,wbemprox=",
+        # `platform.uname`, which has another way where there is no WMI. Its C runtime lacks
+        # functions that NumPy calls, so Python takes Microsoft's, which conda-forge installs.
+        "WINEDLLOVERRIDES": "mscoree,mshtml,wbemprox=;ucrtbase=n,b",
         "WINEPATH": ";".join(map(windows_path, (_PYTHON, _PYTHON / "Library/bin"))),
         "PYTHONPATH": ";".join(map(windows_path, (ROOT, ROOT / "client"))),
     }
@@ -60,7 +61,8 @@ def _requirements() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     # pip would evaluate the markers for Linux. Windows needs every dependency but uvloop.
     named = [each.partition(";")[0] for each in project["dependencies"] if "uvloop" not in each]
-    return [*named, *project["optional-dependencies"]["schemas"], *_FOR_WINDOWS, *_FOR_TESTS]
+    extras = project["optional-dependencies"]
+    return [*named, *extras["schemas"], *extras["dataframes"], *_FOR_WINDOWS, *_FOR_TESTS]
 
 
 def _install(requirements: list[str]) -> None:

@@ -12,7 +12,10 @@ from logd_client import Record, TopicPartition
 from logd_client._core.consumer.partition_reader import Hold, PartitionReader, Reset
 from logd_client._core.sends import Progress, Sends
 
+from tests.support.needs import needs_both
 from tests.unit.wire.codecs import both
+
+pytestmark = needs_both
 
 RECORDS = [Record("t", 0, offset, None, None, (), 0) for offset in (1_000, 1_001, 1_005)]
 
