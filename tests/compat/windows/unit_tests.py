@@ -17,6 +17,12 @@ LEFT_OUT = {
     "tests/unit/client/test_http2_channel.py::test_forms_of_an_address[unix:": (
         "Python has no Unix sockets on Windows"
     ),
+    "tests/unit/client/test_times.py::test_a_naive_time_is_local_whatever_its_class": (
+        "Windows cannot change a process's zone"
+    ),
+    "tests/unit/client/frames/test_writing.py::test_a_timestamp_is_cut_and_a_naive_one_is_local": (
+        "Windows cannot change a process's zone"
+    ),
     "tests/unit/wire/test_compression.py::test_bombs_take_little_memory_of_the_libraries_too": (
         "it measures with `resource`"
     ),

@@ -12,7 +12,6 @@ from logd_client._jobs.schedules import _moment
 from logd_client.values import time_to_ms
 
 from logd.reports.times import parse_time_ms
-from tests.support.needs import need
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -42,7 +41,6 @@ def test_a_time_is_cut_to_its_millisecond(when):
 
 
 def test_a_naive_time_is_local_whatever_its_class(monkeypatch):
-    need(hasattr(time, "tzset"), "Windows cannot change a process's zone")
     with monkeypatch.context() as patch:
         patch.setenv("TZ", "EST5")
         time.tzset()

@@ -19,8 +19,6 @@ from logd_client._frames.reading import FrameReader
 from logd_client._frames.writing import EncodedFrame
 from polars.testing import assert_frame_equal
 
-from tests.support.needs import need
-
 UNITS = ("ms", "us", "ns")
 LONGS = st.integers(-(2**63) + 1, 2**63 - 1)
 #: From before the year 0 to beyond 9999.
@@ -201,7 +199,6 @@ def test_a_key_is_text():
 
 
 def test_a_timestamp_is_cut_and_a_naive_one_is_local():
-    need(hasattr(time, "tzset"), "Windows cannot change a process's zone")
     last = datetime(1970, 1, 2, 23, 59, 59, 999_999)
     frame = pl.DataFrame({"naive": [last], "aware": [last.replace(tzinfo=UTC)]})
     try:
