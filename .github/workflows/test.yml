@@ -145,8 +145,9 @@ jobs:
         with:
           python-version: "3.12"
       - run: >-
-          python -m pip install -c constraints.txt ./
+          python -m pip install -c constraints.txt "./[schemas,dataframes]"
           pytest pytest-asyncio pytest-timeout hypothesis aiokafka lz4 pydantic
+          cryptography sqlalchemy opentelemetry-sdk pandas
       - run: python -m tests.compat.windows.unit_tests -q
 
   docs:
